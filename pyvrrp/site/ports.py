@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing
+from dataclasses import replace
 from enum import Enum
 from functools import cache
 from typing import Final
@@ -23,12 +24,14 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.reachability import answers
+from pyvrrp.site.programs import Program, by_name, by_process, store_behind
 from pyvrrp.site.script_texts import Read
 from pyvrrp.site.temporary_ports import EPHEMERAL, by_program
 from pyvrrp.site.tracked_programs import Target, TrackedPrograms
 
 DHCP_PORTS: Final = frozenset(("udp", port) for port in (67, 68, 546, 547))
 """DHCP clients send broadcasts, so a wildcard socket serves no VIP. Often only one of two DNS servers has it."""
+_DNS_AND_WEB_PORTS: Final = frozenset({53, 80, 443})
 _DAEMON: Final = r"(?:pyvrrp|keepalived)[^\0]*\0|.*\bpyvrrp\.(?:daemon|workers|exporters|extensions)\."
 """The name and the command line of a process of this daemon. Those of 0.15.0 run modules of `daemon`."""
 
@@ -44,6 +47,8 @@ class Origin(Enum):
     """Only from `guess_ports`: it listens on a wildcard address."""
     ELSEWHERE = "tracked program on another address"
     """Only from `guess_ports`: it has forgotten the VIP, or a firewall rule leads clients to it, or it is a helper."""
+    BESIDE_SERVICE = "store beside another service"
+    """Only from `guess_ports`: a database or the like, but the VIP rather belongs to a DNS server or a proxy."""
 
 
 @frozen(kw_only=True)
@@ -61,6 +66,11 @@ class Port:
     """None for a virtual server."""
     is_on_all_addresses: bool = False
     """Its program has a wildcard address, or binds each address of the machine, as named does."""
+
+    @property
+    def store(self) -> Program | None:
+        """The database, file server or broker on this machine that has the port."""
+        return store_behind(self.program, self.number) if self.listener and self.protocol == "tcp" else None
 
 
 class ServiceSockets:
@@ -183,10 +193,31 @@ def guess_ports(
 
     found: dict[str, list[Port]] = {}
     for instance in config.vrrp_instances:
-        tracked = [listener for listener in sockets.tracked(sockets.targets(instance)) if _may_be_service(listener)]
+        targets = sockets.targets(instance)
+        tracked = [listener for listener in sockets.tracked(targets) if _may_be_service(listener)]
         addresses = (vip.address for vip in instance.addresses if not vip.address.is_link_local)
-        found[instance.name] = [port for vip in addresses for port in ports_of(vip, tracked)]
+        ports = [port for vip in addresses for port in ports_of(vip, tracked)]
+        if any(by_name(target.name).role for target in targets) or any(map(_is_known_service, ports)):
+            ports = [replace(port, origin=Origin.BESIDE_SERVICE) if port.store else port for port in ports]
+        found[instance.name] = ports
     return found
+
+
+def _is_known_service(port: Port) -> bool:
+    return not port.store and (by_process(port.program).role is not None or port.number in _DNS_AND_WEB_PORTS)
+
+
+def needs_guess(config: Config, known: Iterable[Collection[Port]]) -> bool:
+    """Whether a failover test uses `guess_ports`. `known` has the results of `find_ports` for its instances.
+
+    Without a guess, the test of a pair that does not track its service would test nothing, and pass.
+    """
+    return not any(known) and not has_marks(config)
+
+
+def has_marks(config: Config) -> bool:
+    """Whether a virtual server has a firewall mark instead of an address and a port."""
+    return any(key.fwmark for server in config.virtual_servers for key in server.services())
 
 
 def _may_be_service(listener: Listener) -> bool:

@@ -1,8 +1,9 @@
 """Finds signs that the VIPs of an instance are in front of data on this machine, which a test or a drain could lose.
 
-A store is a database, a file server or a message broker. It counts if it is bound to a VIP, has clients there, or is
-tracked as the service. A notify script that changes the role of a database or of a DRBD disk counts too. A store that
-only runs on the same machine is no sign, and neither is a pool behind IPVS or a proxy.
+A store is a database, a file server or a message broker. It counts if it is bound to a VIP, has clients there, is
+tracked as the service, or if a failover test would try its port for lack of another service. A notify script that
+changes the role of a database or of a DRBD disk counts too. A store that only runs beside the service is no sign, and
+neither is a pool behind IPVS or a proxy.
 """
 
 from __future__ import annotations
@@ -19,9 +20,18 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.site.ports import ServiceSockets, owners_of, program_of, virtual_server_ports
-from pyvrrp.site.programs import REDIS, Program, Role, by_name, by_process, store_behind
-from pyvrrp.site.programs import Kind as Kind  # noqa: PLC0414
+from pyvrrp.site.ports import (
+    Origin,
+    Port,
+    ServiceSockets,
+    find_ports,
+    guess_ports,
+    needs_guess,
+    owners_of,
+    program_of,
+    virtual_server_ports,
+)
+from pyvrrp.site.programs import REDIS, Kind, Program, Role, by_name, by_process, store_behind
 from pyvrrp.site.script_texts import Read, with_called_scripts, without_comments
 from pyvrrp.site.tracked_programs import Target
 
@@ -86,15 +96,56 @@ def find_signs(
     read: Read,
     own_addresses: Collection[Address] = (),
     in_use: Collection[tuple[Address, int]] = (),
+    named: Collection[int] = (),
 ) -> dict[str, Sign]:
-    """Returns a sign for each instance that has one, by its name. `in_use` is a result of `read_ports_in_use`."""
-    sockets = _StoreSockets(config, ServiceSockets(config, listeners, read, own_addresses), in_use)
+    """Returns a sign for each instance that has one, by its name.
+
+    `in_use` is a result of `read_ports_in_use`. `named` has the ports that the operator has named for a failover test.
+    """
+    tried = {(vip, port) for vip in config.vips for port in named}
+    sockets = _StoreSockets(config, ServiceSockets(config, listeners, read, own_addresses), {*in_use, *tried})
     signs = _script_signs(config, read)
+    if sockets.exist and not named:
+        signs = dict(_guessed_stores(config, listeners, read, own_addresses)) | signs
     for group in config.failover_groups:
         for instance in group.members:
             if sign := next(sockets.signs(instance, group.run_units), None):
                 signs[instance.name] = sign
     return signs
+
+
+def _guessed_stores(
+    config: Config, listeners: Collection[Listener], read: Read, own_addresses: Collection[Address]
+) -> Iterator[tuple[str, Sign]]:
+    """Yields the stores that a failover test would take for the service. Clients may connect only for a moment.
+
+    Only the director with the VIP can tell. On a backup, the real service may not have bound the VIP yet.
+    """
+    known, guessed = (find(config, listeners, read, own_addresses) for find in (find_ports, guess_ports))
+    for group in config.failover_groups:
+        if not needs_guess(config, (known[name] for name in group.member_names)):
+            continue
+        ports = [port for name in group.member_names for port in guessed[name] if port.address in own_addresses]
+        for port in ports:
+            if port.origin is not Origin.BESIDE_SERVICE and port.store and (kind := port.store.store):
+                text = f"{port.program or 'a program'} serves port {port.number} of {port.address}"
+                yield from ((name, Sign(kind, text)) for name in group.member_names)
+                break
+
+
+def programs_with_untested_data(ports: Iterable[Port], targets: Iterable[Target]) -> list[str]:
+    """Names the programs of this machine that have one of these ports, and are not known to keep no data.
+
+    `targets` are what the instances track. A confined daemon knows a program only from there.
+    """
+    tracked = [by_name(target.name) for target in targets if target.name]
+    is_hidden_known = bool(tracked) and all(program.role for program in tracked)
+    names = (
+        port.program or f"the program on port {port.number}"
+        for port in ports
+        if port.listener is not None and not (by_process(port.program).role if port.program else is_hidden_known)
+    )
+    return list(dict.fromkeys(names))
 
 
 def read_ports_in_use(vips: Collection[Address]) -> set[tuple[Address, int]]:
@@ -120,6 +171,10 @@ class _StoreSockets:
                 self._by_address.setdefault(address, []).append((listener, store))
         self._galera_programs = {program_of(listener) for listener in tcp if listener.port == _GALERA_PORT} - {""}
         self._balanced = {(port.address, port.number) for port in virtual_server_ports(config)}
+
+    @property
+    def exist(self) -> bool:
+        return bool(self._by_address)
 
     def signs(self, instance: VrrpInstance, units: Collection[str]) -> Iterator[Sign]:
         """Yields a sign for each socket with which a store serves a VIP. `units`: those of `run_unit`."""

@@ -18,7 +18,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.extensions.director_drain.requirements import unmet_requirement
 from pyvrrp.extensions.director_drain.survey import backup_actions, check_instances
 from pyvrrp.extensions.failover import command as failover
-from pyvrrp.extensions.local_services import stored_data as databases
+from pyvrrp.extensions.local_services import stored_data
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
@@ -173,7 +173,7 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
 
 async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     name, duration = str(arguments["name"]), read_duration(arguments)
-    await databases.check_this_director(daemon.running.config, arguments, databases.DRAIN)
+    await stored_data.check_this_director(daemon.running.config, arguments, stored_data.DRAIN)
     instances, states = await _find(daemon.running, name)
     if all(state.state != "MASTER" for state in states):  # a second command follows the drain of the first one
         result = await failover.run(daemon.running, arguments)
@@ -182,7 +182,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         return {**result, "drain": None if link is None else link.drains.find_own(name)}
     with refusing():
         drains = await connected_drains(daemon, instances, wait_for_all=True)
-    await databases.check_other_directors(daemon.services.link, arguments, databases.DRAIN)
+    await stored_data.check_other_directors(daemon.services.link, arguments, stored_data.DRAIN)
     with refusing():
         drain = await drains.hand_over(instances, duration, force=arguments.get("force") is True)
     try:
@@ -204,7 +204,7 @@ async def resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
 
 async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     running, duration = daemon.running, read_duration(arguments)
-    await databases.check_this_director(running.config, arguments, databases.RESUME)
+    await stored_data.check_this_director(running.config, arguments, stored_data.RESUME)
     instances, states = await _find(running, str(arguments["name"]))
     loop = asyncio.get_running_loop()
     end = loop.time() + _RECOVERY_SECONDS
@@ -217,7 +217,7 @@ async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         if obstacle:
             raise BadRequestError(obstacle)
         drains = await connected_drains(daemon, instances)
-    await databases.check_other_directors(daemon.services.link, arguments, databases.RESUME)
+    await stored_data.check_other_directors(daemon.services.link, arguments, stored_data.RESUME)
     with refusing():
         drain = await drains.take_over(instances, duration, force=arguments.get("force") is True)
     try:

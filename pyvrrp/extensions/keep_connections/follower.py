@@ -18,11 +18,11 @@ from pyvrrp.extensions.connection_copies.binding_pools import binding_pools
 from pyvrrp.extensions.dhcp.watchdog import Watchdog
 from pyvrrp.extensions.link.messages import (
     ANSWERS,
-    DATABASE_ANSWERS,
-    DATABASE_QUESTIONS,
     DIRECTOR,
     DRAINS,
     QUESTIONS,
+    STORED_DATA_ANSWERS,
+    STORED_DATA_QUESTIONS,
     updated,
 )
 from pyvrrp.extensions.link.place import (
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from pyvrrp.extensions.director_drain.deprecation import Deprecate
     from pyvrrp.extensions.director_drain.drains import Drains
     from pyvrrp.extensions.local_services.port_questions import Questions
-    from pyvrrp.extensions.local_services.stored_data import DatabaseQuestions
+    from pyvrrp.extensions.local_services.stored_data import StoredDataQuestions
     from pyvrrp.extensions.resets.settings import SettingsMaker
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
@@ -118,7 +118,7 @@ class ConnectionsProcess(StateFollower):
         self._config: Config
         self.listeners |= self._pair.listeners
         self.listeners |= {topic: partial(self._receive_question, topic) for topic in (QUESTIONS, ANSWERS)}
-        for topic in (DATABASE_QUESTIONS, DATABASE_ANSWERS):
+        for topic in (STORED_DATA_QUESTIONS, STORED_DATA_ANSWERS):
             self.listeners[topic] = partial(self._receive_database_message, topic)
         self.listeners[DRAINS] = lambda peer, text: self.drains.receive(peer, text)
         self._drains: Drains | None = None
@@ -220,16 +220,16 @@ class ConnectionsProcess(StateFollower):
             self._questions.receive(topic, peer, text)
 
     @cached_property
-    def database_questions(self) -> DatabaseQuestions:
+    def stored_data_questions(self) -> StoredDataQuestions:
         from pyvrrp.extensions.local_services.stored_data import (
-            DatabaseQuestions,  # only a failover test or a drain needs it
+            StoredDataQuestions,  # only a failover test or a drain needs it
         )
 
-        return DatabaseQuestions(self)
+        return StoredDataQuestions(self)
 
     def _receive_database_message(self, topic: str, peer: str, text: str) -> None:
         if text:
-            self.database_questions.receive(topic, peer, text)
+            self.stored_data_questions.receive(topic, peer, text)
 
     @property
     def reports(self) -> dict[str, object]:

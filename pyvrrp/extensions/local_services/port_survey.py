@@ -5,7 +5,7 @@ Child processes find the ports and connect to them, so that the supervisor reads
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from ipaddress import ip_address
@@ -27,6 +27,7 @@ from pyvrrp.runtime.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.site import ports
 from pyvrrp.site.master_actions import master_actions
 from pyvrrp.site.script_texts import Read, read_script
+from pyvrrp.site.stores import programs_with_untested_data
 from pyvrrp.site.vips import VipMaker, has_thresholds, place_of
 from pyvrrp.wire.dns import RCODES
 
@@ -192,6 +193,8 @@ class _Found:
     on_all_addresses: Collection[VipPort] = ()
     is_guessed: bool = False
     may_start_late: bool = False
+    untested_data: Sequence[str] = ()
+    """The programs on this director that may keep data of their clients."""
 
 
 @frozen
@@ -231,7 +234,8 @@ class Survey:
         self.is_guessed = found.is_guessed
         self.may_start_late = found.may_start_late
         """Whether a takeover starts something that the service may need: a script, a unit, or a call of a cloud."""
-        self.has_marks = _has_marks(config)
+        self.has_marks = ports.has_marks(config)
+        self.untested_data = found.untested_data
         places = ((vip.address.ip, port) for vip in found.vips for port in vip.ports)
         self.observed: dict[VipPort, Observed] = {
             place: Observed(is_elsewhere=place in found.elsewhere, is_on_all_addresses=place in found.on_all_addresses)
@@ -489,11 +493,6 @@ def by_place(answers: Iterable[VipAnswer]) -> dict[VipPort, PortAnswer]:
     return {(answer.vip.address.ip, reply.port): reply for answer in answers for reply in answer.ports}
 
 
-def _has_marks(config: Config) -> bool:
-    """Whether a virtual server has a firewall mark instead of an address and a port."""
-    return any(key.fwmark for server in config.virtual_servers for key in server.services())
-
-
 def _find(
     config: Config,
     instances: Sequence[VrrpInstance],
@@ -524,23 +523,40 @@ def _find_ports(
     guess: bool,
 ) -> _Found:
     maker = VipMaker(config, table)
+    listeners, own_addresses = list(read_listeners(read_programs())), ports.read_own_addresses()
+    known = ports.find_ports(config, listeners, read, own_addresses)
+    is_guessed = guess and ports.needs_guess(config, (known[instance.name] for instance in instances))
+    if is_guessed:
+        known = ports.guess_ports(config, listeners, read, own_addresses)
+    found = [port for instance in instances for port in known[instance.name]]
+    sockets = ports.ServiceSockets(config, listeners, read, own_addresses)
+    targets = [target for instance in instances for target in sockets.targets(instance)]
     vips: list[Vip] = []
     if named is not None:
         for instance in instances:
             places = ((address or vip.address, port) for address, port in named for vip in instance.addresses)
             vips += maker.vips(instance, places, is_here=True)
-        return _Found(vips)
-    listeners, own_addresses = list(read_listeners(read_programs())), ports.read_own_addresses()
-    known = ports.find_ports(config, listeners, read, own_addresses)
-    is_guessed = guess and not _has_marks(config) and not any(known[instance.name] for instance in instances)
-    if is_guessed:  # otherwise the test of a pair that does not track its service would test nothing, and pass
-        known = ports.guess_ports(config, listeners, read, own_addresses)
+        served = _local_ports(vips, sockets) if named else found
+        return _Found(vips, untested_data=programs_with_untested_data(served, targets))
     for instance in instances:
-        vips += maker.vips(instance, map(place_of, known[instance.name]), is_here=True)
-    found = [port for instance in instances for port in known[instance.name]]
+        # If its program is hidden, the port of a store can belong to a proxy.
+        tried = (
+            port for port in known[instance.name] if not (port.origin is ports.Origin.BESIDE_SERVICE and port.program)
+        )
+        vips += maker.vips(instance, map(place_of, tried), is_here=True)
     return _Found(
         vips,
         elsewhere={place_of(port) for port in found if port.origin is ports.Origin.ELSEWHERE},
         on_all_addresses={place_of(port) for port in found if port.is_on_all_addresses},
+        untested_data=programs_with_untested_data(found, targets),
         is_guessed=is_guessed,
     )
+
+
+def _local_ports(vips: Iterable[Vip], sockets: ports.ServiceSockets) -> Iterator[ports.Port]:
+    """Yield the ports of these VIPs that lead to a program on this machine."""
+    for vip in vips:
+        wanted = {(port.protocol, port.number) for port in vip.ports if not port.is_virtual_server}
+        for listener in sockets.all:
+            if (listener.protocol, listener.port) in wanted and listener.accepts(vip.address.ip):
+                yield sockets.port(vip.address.ip, listener, ports.Origin.GUESSED)

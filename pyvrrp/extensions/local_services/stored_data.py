@@ -16,16 +16,18 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, reason_of
-from pyvrrp.extensions.link.messages import DATABASE_ANSWERS, DATABASE_QUESTIONS, MAX_MESSAGE_LENGTH
+from pyvrrp.extensions.link.messages import MAX_MESSAGE_LENGTH, STORED_DATA_ANSWERS, STORED_DATA_QUESTIONS
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.listeners import read_listeners, read_programs
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError
+from pyvrrp.observe.failover_report import parse_named
 from pyvrrp.runtime.waiting import wait_until
 from pyvrrp.site.ports import read_own_addresses
+from pyvrrp.site.programs import Kind
 from pyvrrp.site.script_texts import read_script
-from pyvrrp.site.stores import MANUAL, Kind, find_signs, read_ports_in_use
+from pyvrrp.site.stores import MANUAL, find_signs, read_ports_in_use
 from pyvrrp.supervision.command_names import ALLOW_DATABASE, members_of
 from pyvrrp.terminal import printable
 
@@ -64,7 +66,7 @@ class Link(Protocol):
     @property
     def is_configured(self) -> bool: ...
     @property
-    def database_questions(self) -> DatabaseQuestions: ...
+    def stored_data_questions(self) -> StoredDataQuestions: ...
     @property
     def config(self) -> Config: ...
     @property
@@ -97,14 +99,24 @@ async def check_this_director(config: Config, arguments: Mapping[str, JSON], har
     """Raise BadRequestError if this director has a sign of stored data, unless the command allows that."""
     if arguments.get(ALLOW_DATABASE) is not True:
         name = str(arguments["name"])
-        _refuse_sign(name, "this director", await _search(config, _instances_of(config, name)), harm)
+        answer = await _search(config, _instances_of(config, name), _named_ports(arguments))
+        _refuse_sign(name, "this director", answer, harm)
+
+
+def _named_ports(arguments: Mapping[str, JSON]) -> set[int]:
+    """Return the numbers of --port."""
+    texts = arguments.get("ports")
+    try:
+        return {parse_named(str(text))[1].number for text in texts} if isinstance(texts, list) else set()
+    except ValueError as error:
+        raise BadRequestError(str(error)) from error
 
 
 async def check_other_directors(link: Link | None, arguments: Mapping[str, JSON], harm: str) -> None:
     """Raise BadRequestError if a connected director has a sign or does not answer, unless the command allows that."""
     if link is not None and link.is_configured and arguments.get(ALLOW_DATABASE) is not True:
         name = str(arguments["name"])
-        for director, answer in (await link.database_questions.ask(_instances_of(link.config, name))).items():
+        for director, answer in (await link.stored_data_questions.ask(_instances_of(link.config, name))).items():
             _refuse_sign(name, director, answer, harm)
 
 
@@ -128,24 +140,24 @@ def _instances_of(config: Config, name: str) -> list[VrrpInstance]:
     return [instance for instance in config.vrrp_instances if instance.name in names]
 
 
-async def _search(config: Config, instances: Sequence[VrrpInstance]) -> _Answer:
+async def _search(config: Config, instances: Sequence[VrrpInstance], named: Collection[int] = ()) -> _Answer:
     try:
-        sign, kind = await in_child(partial(_read_sign, config, instances), _SEARCH_SECONDS)
+        sign, kind = await in_child(partial(_read_sign, config, instances, named), _SEARCH_SECONDS)
     except (OSError, KernelError) as error:
         sign, kind = f"the ports and notify scripts cannot be read ({reason_of(error)})", ""
     return _Answer(sign=sign[:_MAX_SIGN_LENGTH], kind=kind)
 
 
-def _read_sign(config: Config, instances: Sequence[VrrpInstance]) -> tuple[str, str]:
+def _read_sign(config: Config, instances: Sequence[VrrpInstance], named: Collection[int]) -> tuple[str, str]:
     """Return the text and the kind of a sign. This runs in a child process, because the disk may hang."""
     listeners = list(read_listeners(read_programs()))
     in_use = read_ports_in_use({vip.address for instance in instances for vip in instance.addresses})
-    signs = find_signs(config, listeners, cache(read_script), read_own_addresses(), in_use)
+    signs = find_signs(config, listeners, cache(read_script), read_own_addresses(), in_use, named)
     found = (signs[instance.name] for instance in instances if instance.name in signs)
     return next(((sign.text, sign.kind.value) for sign in found), ("", ""))
 
 
-class DatabaseQuestions:
+class StoredDataQuestions:
     """Asks the connected directors for their signs of stored data, and answers their questions."""
 
     def __init__(self, link: Link) -> None:
@@ -165,7 +177,7 @@ class DatabaseQuestions:
         if not 0 < len(text) <= MAX_MESSAGE_LENGTH:
             return
         with suppress(ValueError):
-            if topic == DATABASE_QUESTIONS:
+            if topic == STORED_DATA_QUESTIONS:
                 self._pending[peer] = from_json(_Question, parse_json(text), lenient=True)
                 self._task = self._task or asyncio.get_running_loop().create_task(self._answer_all())
             elif (answer := from_json(_Answer, parse_json(text), lenient=True)).token == self._token != "":
@@ -180,14 +192,14 @@ class DatabaseQuestions:
         vips = tuple(_vips_of(instances))[:_MAX_VIPS]
         async with self._asking:
             self._token, self._answers = token_hex(8), {}
-            self._link.publish({DATABASE_QUESTIONS: to_json_text(_Question(self._token, vips))})
+            self._link.publish({STORED_DATA_QUESTIONS: to_json_text(_Question(self._token, vips))})
             try:
                 await wait_until(self._have_all_accepted, self._changed, _ACCEPT_SECONDS)
                 self._expect_busy_directors()
                 await wait_until(self._have_all_answered, self._changed, _ANSWER_SECONDS)
             finally:
                 self._token = ""
-                self._link.publish({DATABASE_QUESTIONS: ""})  # a director that connects later would get it
+                self._link.publish({STORED_DATA_QUESTIONS: ""})  # a director that connects later would get it
             return self._answers
 
     def _have_all_accepted(self) -> bool:
@@ -211,9 +223,9 @@ class DatabaseQuestions:
 
     async def _answer(self, question: _Question) -> None:
         token, config = question.token[:_MAX_TOKEN_LENGTH], self._link.config
-        self._link.publish({DATABASE_ANSWERS: to_json_text(_Answer(token))})
+        self._link.publish({STORED_DATA_ANSWERS: to_json_text(_Answer(token))})
         answer = await _search(config, _moving_with(config, set(question.vips)))
-        self._link.publish({DATABASE_ANSWERS: to_json_text(replace(answer, token=token))})
+        self._link.publish({STORED_DATA_ANSWERS: to_json_text(replace(answer, token=token))})
 
 
 def _vips_of(instances: Sequence[VrrpInstance]) -> list[str]:

@@ -1,4 +1,4 @@
-"""A store that is neither tracked nor bound to the VIP counts only if it has clients there."""
+"""A store that is neither tracked nor bound to the VIP counts if it has clients there, or if the test would try it."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 VIP = "192.0.2.10"
 DIRECTORS = {"director1": ["192.0.2.1"], "director2": ["192.0.2.2"]}
 FILE = "/etc/keepalived/keepalived.conf"
+DNS_SERVER = "dnsmasq --conf-file=/dev/null --pid-file=/run/dnsmasq.pid --no-resolv --address=/#/192.0.2.77"
 POOLER = """
 [databases]
 * = host=192.0.2.1 user=postgres
@@ -44,29 +45,40 @@ def machines(tmp_path: Path) -> Iterator[Machines]:
         yield Machines(tmp_path, DIRECTORS | {"client": ["192.0.2.100"]}, stack)
 
 
-def failover_test(machines: Machines) -> str:
-    return " ".join(machines.run("director1", "pyvrrp failover --test 2>&1 || true").split())
+def failover_test(machines: Machines, options: str = "") -> str:
+    return " ".join(machines.run("director1", f"pyvrrp failover --test {options} 2>&1 || true").split())
 
 
-def test_a_client_counts_that_has_just_left(machines: Machines) -> None:
+def test_beside_a_dns_server_a_store_counts_only_with_a_client_even_if_it_has_just_left(machines: Machines) -> None:
     for name in DIRECTORS:
         Redis(machines, name).create()
     start_readme_pair(machines)
-    assert "The test passed" in failover_test(machines)
+    refusal = f"redis-server serves port 6379 of {VIP}"
+    for options in ("", "--port none"):  # so far it is the only service
+        assert refusal in failover_test(machines, options)
+
+    for name in DIRECTORS:
+        machines.run(name, DNS_SERVER)
+    assert refusal in failover_test(machines, "--port 53 --port 6379")
+    said = failover_test(machines)
+    assert "The test passed" in said
+    assert "6379" not in said
 
     # Redis closes first, which leaves only a socket in TIME_WAIT.
     machines.run("client", f"bash -c {quote(f'exec 3<>/dev/tcp/{VIP}/6379; echo quit >&3; cat <&3')}")
-    assert f"redis-server serves port 6379 of {VIP}" in failover_test(machines)
+    assert refusal in failover_test(machines)
 
 
 @pytest.mark.release
 def test_the_probes_of_a_test_and_of_doctor_are_no_clients(machines: Machines) -> None:
     for name in DIRECTORS:
         MariaDB(machines, name).create()
+        machines.run(name, DNS_SERVER)
     start_readme_pair(machines)
     for _ in range(2):
-        assert "3306/tcp answers answers" in failover_test(machines)
+        assert "3306/tcp answers answers" in failover_test(machines, "--port 3306 --allow-stored-data")
         machines.run("director2", "pyvrrp doctor --port 3306 || true")
+    assert "The test passed" in failover_test(machines)
 
 
 @pytest.mark.release

@@ -7,8 +7,9 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.config import load
+from pyvrrp.site.ports import ServiceSockets, guess_ports
 from pyvrrp.site.programs import Kind
-from pyvrrp.site.stores import Sign, find_signs
+from pyvrrp.site.stores import Sign, find_signs, programs_with_untested_data
 from tests.unit.config.helpers.files import source
 from tests.unit.site.helpers.sockets import listener
 from tests.unit.tools.diagnosis.helpers.hosts import web
@@ -18,13 +19,15 @@ POOL = f"virtual_server {VIP} 3306 {{\nprotocol TCP\nreal_server 192.0.2.21 3306
 MARKED_POOL = POOL.replace(f"{VIP} 3306", "fwmark 1")
 
 
-def find_socket_sign(check: str, sockets: str, *, more: str = "", in_use: int = 0) -> Sign | None:
+def find_socket_sign(
+    check: str, sockets: str, *, more: str = "", in_use: int = 0, named: tuple[int, ...] = (), own: str = VIP
+) -> Sign | None:
     conf = more + web()
     if check:
         conf = more + 'vrrp_script check {\nscript "/check"\n}\n' + web(more="track_script {\ncheck\n}")
     listeners = [listener(text) for text in sockets.split(", ")]
-    signs = find_signs(load(source(conf)).config, listeners, {"/check": check}.get, (), {(ip_address(VIP), in_use)})
-    return signs.get("web")
+    config, read = load(source(conf)).config, {"/check": check}.get
+    return find_signs(config, listeners, read, {ip_address(own)}, {(ip_address(VIP), in_use)}, named).get("web")
 
 
 def socket_sign(check: str, sockets: str, *, more: str = "", in_use: int = 0) -> str:
@@ -146,6 +149,40 @@ def test_a_broker_that_serves_the_vip(check: str, sockets: str, in_use: int) -> 
 )
 def test_a_proxy_in_front_of_brokers_is_no_sign(sockets: str) -> None:
     assert socket_sign("pidof nginx", sockets, in_use=1883) == ""
+
+
+@pytest.mark.parametrize("check", ["", "/usr/bin/compiled-check"])
+@pytest.mark.parametrize("others", ["sshd 22", "master 25, node_exporter 9100", "unbound 127.0.0.1 53", "shop 7000"])
+@pytest.mark.parametrize("store", ["mariadbd 3306", "postgres :: 5433", "? 6379", "smbd 445", "mosquitto 1883"])
+def test_a_store_counts_without_clients_if_the_test_would_try_its_port(check: str, others: str, store: str) -> None:
+    assert socket_sign(check, f"{others}, {store}").endswith(f"serves port {store.split()[-1]} of {VIP}")
+
+
+def test_named_ports_decide_whether_the_test_tries_a_store() -> None:
+    assert find_socket_sign("", "shop 7000, mariadbd 3306", named=(7000,)) is None
+    assert find_socket_sign("", "dnsmasq 53, mariadbd 3306", named=(53, 3306)) is not None
+
+
+def test_a_backup_does_not_guess_because_its_service_may_bind_the_vip_only_later() -> None:
+    assert find_socket_sign("", f"named {VIP} 53, mariadbd 3306") is None
+    assert find_socket_sign("", "named 192.0.2.2 53, mariadbd 3306", own="192.0.2.2") is None
+
+
+@pytest.mark.parametrize(
+    ("check", "sockets", "names"),
+    [
+        ("", "shop 7000, shop 7001, nginx 80", ["shop"]),
+        ("", "dnsmasq 53, mariadbd 3306", ["mariadbd"]),
+        ("", "haproxy 3306, unbound 53, sshd 22", []),
+        ("systemctl is-active haproxy", "? 80", []),
+        ("systemctl is-active shop", "? 7000", ["the program on port 7000"]),
+    ],
+)
+def test_the_programs_whose_data_a_test_does_not_cover(check: str, sockets: str, names: list[str]) -> None:
+    config = load(source('vrrp_script check {\nscript "/check"\n}\n' + web(more="track_script {\ncheck\n}"))).config
+    listeners, read = [listener(text) for text in sockets.split(", ")], {"/check": check}.get
+    targets = ServiceSockets(config, listeners, read).targets(config.vrrp_instances[0])
+    assert programs_with_untested_data(guess_ports(config, listeners, read)["web"], targets) == names
 
 
 def test_a_store_that_run_unit_starts_is_the_service() -> None:

@@ -18,11 +18,11 @@ from pyvrrp.cli.parser import app
 from pyvrrp.config import load
 from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.extensions.failover import drain_command as failover_drain
-from pyvrrp.extensions.link.messages import DATABASE_ANSWERS, DATABASE_QUESTIONS, DIRECTOR, UNITS
-from pyvrrp.extensions.local_services import stored_data as databases
+from pyvrrp.extensions.link.messages import DIRECTOR, STORED_DATA_ANSWERS, STORED_DATA_QUESTIONS, UNITS
+from pyvrrp.extensions.local_services import stored_data
 from pyvrrp.extensions.local_services.stored_data import (
     DRAIN,
-    DatabaseQuestions,
+    StoredDataQuestions,
     check_other_directors,
     check_this_director,
 )
@@ -44,10 +44,10 @@ def only_the_configuration_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     async def in_this_process(function: Any, limit: float) -> Any:
         return function()
 
-    monkeypatch.setattr(databases, "in_child", in_this_process)
+    monkeypatch.setattr(stored_data, "in_child", in_this_process)
     for reader in ("read_programs", "read_listeners", "read_ports_in_use", "read_own_addresses"):
-        monkeypatch.setattr(databases, reader, lambda *_: ())
-    monkeypatch.setattr(databases, "_PAUSE_SECONDS", 0)
+        monkeypatch.setattr(stored_data, reader, lambda *_: ())
+    monkeypatch.setattr(stored_data, "_PAUSE_SECONDS", 0)
 
 
 class AskedDirector:
@@ -59,7 +59,7 @@ class AskedDirector:
         self.address = address
         self.config = load(source(conf)).config
         self.others: list[AskedDirector] = []
-        self.database_questions: Any = DatabaseQuestions(self)
+        self.stored_data_questions: Any = StoredDataQuestions(self)
         self.topics = [DIRECTOR, UNITS]
         """What it has sent to the others since it connected."""
 
@@ -81,7 +81,7 @@ class AskedDirector:
     def publish(self, texts: Mapping[str, str]) -> None:
         for other in self.others:
             for topic, text in texts.items():
-                asyncio.get_running_loop().call_soon(other.database_questions.receive, topic, self.address, text)
+                asyncio.get_running_loop().call_soon(other.stored_data_questions.receive, topic, self.address, text)
 
 
 def master_of(*confs: str) -> Any:
@@ -118,7 +118,7 @@ async def test_the_option_allows_the_signs_of_all_directors() -> None:
 
 
 async def test_a_search_that_fails_does_not_count_as_safe(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(databases, "in_child", Mock(side_effect=TimeoutError(110, "no answer from the disk")))
+    monkeypatch.setattr(stored_data, "in_child", Mock(side_effect=TimeoutError(110, "no answer from the disk")))
     with pytest.raises(BadRequestError, match=r"cannot be read \(no answer from the disk\)"):
         await check_this_director(load(source(web())).config, {"name": "web"}, DRAIN)
 
@@ -136,17 +136,17 @@ async def test_the_sign_of_another_vip_does_not_count() -> None:
 async def test_two_commands_at_once_get_their_own_answers() -> None:
     master = master_of(PROMOTING)
     other_vip = load(source(web("192.0.2.11/24"))).config
-    questions = (master.database_questions.ask(config.vrrp_instances) for config in (master.config, other_vip))
+    questions = (master.stored_data_questions.ask(config.vrrp_instances) for config in (master.config, other_vip))
     assert [bool(answers["192.0.2.2"].sign) for answers in await asyncio.gather(*questions)] == [True, False]
 
 
 async def ask_busy_backup(conf: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The backup reads the question only after the time for accepting it."""
-    monkeypatch.setattr(databases, "_ACCEPT_SECONDS", 0)
+    monkeypatch.setattr(stored_data, "_ACCEPT_SECONDS", 0)
     master = master_of(conf)
     backup = master.others[0]
-    later = partial(asyncio.get_running_loop().call_later, 0.02, backup.database_questions.receive)
-    backup.database_questions = Mock(receive=later)
+    later = partial(asyncio.get_running_loop().call_later, 0.02, backup.stored_data_questions.receive)
+    backup.stored_data_questions = Mock(receive=later)
     await check_other_directors(master, {"name": "web"}, DRAIN)
 
 
@@ -157,10 +157,10 @@ async def test_the_command_waits_for_a_busy_director(monkeypatch: pytest.MonkeyP
 
 
 async def test_a_silent_director_does_not_count_as_safe(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(databases, "_ACCEPT_SECONDS", 0.01)
-    monkeypatch.setattr(databases, "_ANSWER_SECONDS", 0.01)
+    monkeypatch.setattr(stored_data, "_ACCEPT_SECONDS", 0.01)
+    monkeypatch.setattr(stored_data, "_ANSWER_SECONDS", 0.01)
     master = master_of(web(), web())
-    master.others[0].database_questions = Mock()
+    master.others[0].stored_data_questions = Mock()
     with pytest.raises(BadRequestError, match=r"it is not known .*: on 192\.0\.2\.2, the daemon does not answer"):
         await check_other_directors(master, {"name": "web"}, DRAIN)
 
@@ -169,8 +169,8 @@ async def test_a_backup_waits_for_no_director_that_it_knows_only_through_the_mas
     master = master_of(web(), web())
     backup = master.others[0]
     link = Mock(directors=backup.directors, peers=backup.peers | master.peers, publish=backup.publish)
-    backup.database_questions = DatabaseQuestions(link)
-    assert list(await backup.database_questions.ask(backup.config.vrrp_instances)) == ["192.0.2.1"]
+    backup.stored_data_questions = StoredDataQuestions(link)
+    assert list(await backup.stored_data_questions.ask(backup.config.vrrp_instances)) == ["192.0.2.1"]
 
 
 @pytest.mark.parametrize(
@@ -188,11 +188,11 @@ async def test_the_refusal_names_what_the_other_director_stores(members: dict[st
     def answer(topic: str, peer: str, text: str) -> None:
         if text:
             reply = json.dumps({"token": json.loads(text)["token"], "sign": "{x}", **members})
-            master.database_questions.receive(DATABASE_ANSWERS, "192.0.2.2", reply)
+            master.stored_data_questions.receive(STORED_DATA_ANSWERS, "192.0.2.2", reply)
 
-    master.others[0].database_questions = Mock(receive=answer)
+    master.others[0].stored_data_questions = Mock(receive=answer)
     with pytest.raises(BadRequestError) as raised:
-        await check_other_directors(master, {"name": "web"}, databases.TEST)
+        await check_other_directors(master, {"name": "web"}, stored_data.TEST)
     assert str(raised.value).startswith(f"{verdict}: on 192.0.2.2, {{x}}. Nothing was changed.")
 
 
@@ -227,16 +227,16 @@ def test_the_option_has_two_names(
 
 
 async def test_a_director_that_accepts_the_question_must_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(databases, "_ANSWER_SECONDS", 0.01)
-    monkeypatch.setattr(databases, "in_child", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr(stored_data, "_ANSWER_SECONDS", 0.01)
+    monkeypatch.setattr(stored_data, "in_child", lambda *_: asyncio.Event().wait())
     with pytest.raises(BadRequestError, match=r"on 192\.0\.2\.2, the daemon does not answer"):
         await check_other_directors(master_of(web()), {"name": "web"}, DRAIN)
 
 
-@pytest.mark.parametrize("topic", [DATABASE_QUESTIONS, DATABASE_ANSWERS])
+@pytest.mark.parametrize("topic", [STORED_DATA_QUESTIONS, STORED_DATA_ANSWERS])
 @pytest.mark.parametrize("text", ["", "{", "[]", '{"token": 1}', '{"token": "", "sign": "old"}'])
 async def test_a_damaged_message_changes_nothing(topic: str, text: str) -> None:
     master = master_of(web())
-    master.database_questions.receive(topic, "192.0.2.2", text)
-    answers = await master.database_questions.ask(master.config.vrrp_instances)
+    master.stored_data_questions.receive(topic, "192.0.2.2", text)
+    answers = await master.stored_data_questions.ask(master.config.vrrp_instances)
     assert [answer.sign for answer in answers.values()] == [""]
