@@ -44,8 +44,7 @@ def _uplinks(config: Config) -> set[str]:
     names: set[str] = set()
     for instance in config.vrrp_instances:
         if instance.options is not None and instance.options.dhcp_address is not None:
-            uplink = instance.options.dhcp_address
-            names |= {uplink.interface, uplink.former_device}
+            names.add(instance.options.dhcp_address.interface)
     return names
 
 

@@ -26,7 +26,7 @@ def test_no_vlan_has_the_shared_mac_address(own: str, tmp_path: Path) -> None:
             return {link["ifname"]: link for link in json.loads(host.run("ip", "-json", "link"))}
 
         host.run_ip(f"link add eth1 address {own} type veth", "link add link eth1 name early type vlan id 10")
-        with inside(host.namespace), closing(Uplink("eth1", "dhcp-eth1", bytes.fromhex("525400123456"), saved)) as port:
+        with inside(host.namespace), closing(Uplink("eth1", bytes.fromhex("525400123456"), saved)) as port:
             port.prepare(use=True)
             host.run_ip("link add link eth1 name late type vlan id 11")
             port.prepare(use=True)

@@ -40,12 +40,11 @@ class OwnAddresses:
         try:
             found = dump_addresses(netlink)
             internet = place.dhcp_address
-            ports = () if internet is None else (internet.interface, internet.former_device)
-            moving = {netlink.device_index(port) for port in ports}
+            uplink = None if internet is None else netlink.device_index(internet.interface)
         finally:
             netlink.close()
         virtual = {ip_address(vip).packed for vip in place.virtual_addresses}
-        virtual |= {entry.address.packed for entry in found if entry.index in moving}
+        virtual |= {entry.address.packed for entry in found if entry.index == uplink}
         containers = Containers(place.devices) if place.devices else ()
         return cls(frozenset(entry.address.packed for entry in found), frozenset(virtual), containers)
 

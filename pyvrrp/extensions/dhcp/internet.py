@@ -80,7 +80,7 @@ class Internet:
         self._supervisor = supervisor
         self._messages = messages
         self._pass_on, messages.heard = messages.heard, self._receive_lease
-        self._uplink = Uplink(address.interface, address.former_device, self._mac, saved)
+        self._uplink = Uplink(address.interface, self._mac, saved)
         self._addresses, self._routing = ExpiringAddresses(), LinuxRouting()
         self._client: Client | None = None
         """The DHCP client of a MASTER."""
@@ -208,7 +208,7 @@ class Internet:
 
     def _leased(self) -> dict[AnnouncedAddress, int]:
         """Addresses from a DHCP server, and their remaining lifetimes in seconds."""
-        found = self._addresses.leased((self.address.interface, self.address.former_device))
+        found = self._addresses.leased((self.address.interface,))
         return {lease: seconds for lease, seconds in found.items() if str(lease.interface.ip) not in self._virtual}
 
     # ---- The interface, the address and the routes.
@@ -289,7 +289,7 @@ class Internet:
     def _ask_router(self) -> str:
         """Find out whether the provider's router answers. A switch before the modem hides a dead line."""
         address, device = None if self._used is None else self._used.lease.router, self._uplink.name
-        if self._router is not None and (self._router.address, self._router.device) != (address, device):
+        if self._router is not None and self._router.address != address:
             self._router.close()
             self._router = None
         if address is None:
@@ -328,11 +328,10 @@ class Internet:
         while True:
             try:
                 with socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM, 0) as line:
-                    device = self._uplink.name
                     bpf.attach(line, bpf.udp_filter(dhcp.CLIENT))
-                    line.bind((device, neighbors.ETHERTYPE_IPV4))
+                    line.bind((self._uplink.name, neighbors.ETHERTYPE_IPV4))
                     line.setblocking(False)
-                    while device == self._uplink.name:
+                    while True:
                         await self._exchange(client, line)
             except (KernelError, OSError) as error:
                 before, reason = reason, reason_of(error)

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import errno
 import os
-import re
 from contextlib import closing, suppress
 from typing import Final
 
@@ -18,7 +17,6 @@ from pyvrrp.extensions.dhcp.silence import silence
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Monitor, Netlink, attribute
-from pyvrrp.kernel.ruleset import Ruleset
 from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.vmacs import LinuxVmacs
@@ -28,10 +26,6 @@ _ARP_IGNORE: Final = "net/ipv4/conf/{}/arp_ignore"
 _PORT, _WAS_DOWN, _MAC = "port", "down", "mac "
 """Saved entries that are no sysctls: the name of the interface, whether it was down, and the prefix for the original
 MAC address of a device."""
-_RTM_DELLINKPROP: Final = 109
-_IFLA_PROP_LIST, _IFLA_ALT_IFNAME, _NESTED = 52, 53, 0x8000
-_FORMER_MAC: Final = re.compile(rb"mac-((?:[0-9a-f]{2}-){5}[0-9a-f]{2})\0")
-"""The alternative name in which earlier releases saved the original MAC address."""
 _LOCAL_UNICAST: Final = b"\2"
 """First byte of a MAC address that no vendor uses."""
 
@@ -39,36 +33,30 @@ _LOCAL_UNICAST: Final = b"\2"
 class Uplink:
     """The interface to the provider (`port`). Methods raise KernelError. `restore` undoes their changes."""
 
-    def __init__(self, port: str, above: str, mac: bytes, saved: SavedSettings) -> None:
-        """`above`: the device that had the address in earlier releases, a macvlan on the port. While rules of the
-        firewall name it, it remains. `saved` gets the original settings."""
+    def __init__(self, port: str, mac: bytes, saved: SavedSettings) -> None:
+        """`saved` gets the original settings."""
         self.name = port
-        """The device for the address."""
         self.problem = ""
         """Why packets of other programs can leave a BACKUP."""
-        self._port, self._above, self._mac = port, above, mac
+        self._mac = mac
         self._saved = saved
-        self._netlink, self._vmacs, self._rules = Netlink(NETLINK_ROUTE), LinuxVmacs(), Ruleset()
+        self._netlink, self._vmacs = Netlink(NETLINK_ROUTE), LinuxVmacs()
         self._link_changes = Monitor(NETLINK_ROUTE, rt.RTMGRP_LINK)
         self._silence: Netlink | None = None
-        self._state: tuple[int, str, bool] | None = None
-        """Index of the port, device for the address, and whether it is in use."""
+        self._state: tuple[int, bool] | None = None
+        """Index of the port, and whether it is in use."""
         self._save(_PORT, port)
 
     def close(self) -> None:
-        for resource in (self._netlink, self._vmacs, self._rules, self._link_changes):
+        for resource in (self._netlink, self._vmacs, self._link_changes):
             resource.close()
 
     def prepare(self, *, use: bool) -> bool:
         """Give the interface the MAC address, and let packets pass, or none. Returns whether it has a connection."""
         is_first = self._state is None
-        is_urgent = self._state is not None and self._state[2] != use  # a takeover waits for nothing else
-        if not is_urgent:
-            self._choose_device()
-        port = _get(self._netlink, self._port)
-        if is_first:
-            self._migrate(port)
-        state = port.index, self.name, use
+        is_urgent = self._state is not None and self._state[1] != use  # a takeover waits for nothing else
+        port = _get(self._netlink, self.name)
+        state = port.index, use
         is_new = state != self._state
         if is_new:
             self._state = None
@@ -84,8 +72,6 @@ class Uplink:
             if is_first:
                 self._save(_WAS_DOWN, "")
             _set_up(self._netlink, port, up=True)
-        if self.name == self._above:
-            self._make_above(use=use)
         if is_new:
             if use:
                 self._let_pass()
@@ -94,9 +80,6 @@ class Uplink:
 
     def remove(self) -> None:
         """Let others use the interface."""
-        if self.name == self._above:
-            with suppress(KernelError):
-                self._vmacs.remove(self._above)
         self._let_pass()
 
     def switch_on(self, path: str) -> None:
@@ -115,10 +98,10 @@ class Uplink:
     def _drop_all(self) -> None:
         self._let_pass()
         try:
-            self._silence = silence(self._port)
+            self._silence = silence(self.name)
         except KernelError as error:
             self.problem = (
-                f"other programs must not use {self._port}, because this machine cannot block its packets: {error}"
+                f"other programs must not use {self.name}, because this machine cannot block its packets: {error}"
             )
 
     def _let_pass(self) -> None:
@@ -127,19 +110,13 @@ class Uplink:
         self._silence, self.problem = None, ""
 
     def _set_sysctls(self, *, use: bool) -> None:
-        """Keep the interface from sending without this process. The device in use has IPv6 only if the port had it."""
-        no_ipv6 = _NO_IPV6.format(self._port)
-        self.switch_on(_ARP_IGNORE.format(self._port))
-        if use and self.name == self._port:
+        """Keep the interface from sending without this process. In use, it has IPv6 if it had it before."""
+        no_ipv6 = _NO_IPV6.format(self.name)
+        self.switch_on(_ARP_IGNORE.format(self.name))
+        if use:
             _restore_sysctl(self._saved, no_ipv6)
         else:
             self.switch_on(no_ipv6)
-        if self.name == self._above:
-            with suppress(KernelError):
-                LinuxSysctls().write(_ARP_IGNORE.format(self._above), "1")
-                LinuxSysctls().write(
-                    _NO_IPV6.format(self._above), self._saved.entries.get(no_ipv6, "1") if use else "1"
-                )
 
     def _separate_vlans(self, port: rt.LinkMessage) -> None:
         """Keep the shared MAC address off the VLANs. A VLAN follows its port until its address is set."""
@@ -153,39 +130,6 @@ class Uplink:
                 mac = _LOCAL_UNICAST + os.urandom(5)
             with suppress(KernelError):  # it was removed meanwhile
                 _set_mac(self._netlink, _get(self._netlink, name), mac)
-
-    # ---- What earlier releases have left.
-
-    def _migrate(self, port: rt.LinkMessage) -> None:
-        """Take over the original MAC address. They saved no sysctls, so assume the defaults."""
-        if (former := _FORMER_MAC.search(_read(self._netlink, port.index))) is None:
-            return
-        self._save(_MAC + port.name, former[1].decode().replace("-", ""))
-        for path in (_NO_IPV6, _ARP_IGNORE):
-            if LinuxSysctls().read(path.format("default")) == "0":
-                self._save(path.format(port.name), "0")
-        names = attribute(_IFLA_PROP_LIST | _NESTED, attribute(_IFLA_ALT_IFNAME, former[0]))
-        body = rt.IFINFOMSG.pack(0, 0, port.index, 0, 0) + names
-        self._netlink.transact([(_RTM_DELLINKPROP, 0, body)], "remove a name of a device")
-
-    def _choose_device(self) -> None:
-        """Use the device that the firewall names. If it names none, or cannot be read, keep the existing one."""
-        if not self._rules.has_changed():
-            return
-        names, found = self._rules.named({self._port, self._above}), self._vmacs.dump().get(self._above)
-        is_ours = found is not None and (found.parent, found.mode) == (self._port, "passthru")
-        is_wanted = self._above in names or (is_ours and not names)
-        self.name = self._above if is_wanted and (is_ours or found is None) else self._port
-        if is_ours and self.name == self._port:
-            self._vmacs.remove(self._above)
-
-    def _make_above(self, *, use: bool) -> None:
-        if not self._netlink.device_index(self._above):
-            self._vmacs.make_passthru(self._above, self._port)
-            self._set_sysctls(use=use)
-        above = _get(self._netlink, self._above)
-        if not above.flags & rt.IFF_UP:
-            _set_up(self._netlink, above, up=True)
 
 
 # ---- The original settings.

@@ -13,7 +13,7 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls, write_file
-from pyvrrp.tools.diagnosis.firewall import Firewall, Value
+from pyvrrp.tools.diagnosis.firewall import Value
 from pyvrrp.tools.diagnosis.firewall_commands import accept, zone
 from pyvrrp.tools.distribution import this_distribution
 
@@ -100,7 +100,7 @@ def _firewall(wanted: DhcpAddress, case: Case) -> Iterator[ConfigProblem]:
         yield finding("forwarding", "this machine does not forward IPv4", effect, command)
     if host.firewall is None:
         return
-    device = _device(wanted, host.firewall)
+    device = wanted.interface
     instance = next(
         instance
         for instance in case.instances
@@ -121,10 +121,3 @@ def _firewall(wanted: DhcpAddress, case: Case) -> Iterator[ConfigProblem]:
         message += f" (chain {chain.name} of table {chain.family} {chain.table})"
         command = accept(chain, packet, host.firewall)
         yield finding("dhcp-address", message, effect, command, hint=zone(command))
-
-
-def _device(wanted: DhcpAddress, firewall: Firewall) -> str:
-    """The device that will have the address: that of earlier releases, if rules name it."""
-    conditions = (condition for chain in firewall.chains for rule in chain.rules for condition in rule.conditions)
-    is_named = any(wanted.former_device in condition.wanted for condition in conditions)
-    return wanted.former_device if is_named else wanted.interface

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.kernel.expiring_addresses import LIFETIME
-from tests.releases import ROOT, unpack
+from tests.releases import LAST_RELEASE, ROOT, unpack
 from tests.topology.helpers import daemons
 from tests.topology.helpers.commands import install_program, replace_files
 from tests.topology.helpers.daemons import OURS, crash, pyvrrp, show
@@ -23,7 +23,6 @@ from tests.topology.helpers.lab import CALM, Lab, instance
 from tests.topology.helpers.net import Host, inside
 from tests.topology.helpers.provider import (
     ADDRESS,
-    FORMER,
     GATEWAY,
     MAC,
     OTHER,
@@ -270,11 +269,10 @@ def test_rules_that_were_saved_on_a_backup_can_be_loaded(lab: Lab, provider: Pro
 def test_an_upgrade_keeps_the_address_and_ipv6(
     lab: Lab, provider: Provider, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """That release saved only the MAC address, and switched IPv6 off on a backup."""
     site, program = tmp_path / "site", tmp_path / "pyvrrpd"
     monkeypatch.setitem(daemons.PROGRAMS, OURS, str(program))
     install_program(program, site)
-    replace_files(site, unpack("3e632a49", tmp_path / "release"))
+    replace_files(site, unpack(LAST_RELEASE, tmp_path / "release"))
     original = settings(lab.hosts["d2"])
     provider.serve("dnsmasq")
     provider.start("d1")
@@ -284,9 +282,8 @@ def test_an_upgrade_keeps_the_address_and_ipv6(
     talk = Talk(provider.client, provider.host, socket.SOCK_STREAM, (SITE, PORT))
     assert talk.works()
     replace_files(site, ROOT)
-    for name, host in lab.hosts.items():
+    for name in lab.hosts:
         command(lab, name, "restart")
-        lab.until(lambda host=host: "altname" not in host.run("ip", "link"), what=f"{name} has a new process")
     provider.until_online("d1")
     assert talk.works(server_first=True)
     talk.close()
@@ -296,25 +293,6 @@ def test_an_upgrade_keeps_the_address_and_ipv6(
     lab.stop("d2")
     assert settings(lab.hosts["d2"])[:3] == original[:3]
     assert MAC not in settings(lab.hosts["d2"])[3]
-
-
-@pytest.mark.release
-def test_a_firewall_of_an_earlier_release(lab: Lab, provider: Provider) -> None:
-    """It names a device above the interface, which then has the address, until the rules are corrected."""
-    provider.serve("dnsmasq")
-    for name in lab.hosts:
-        provider.load_firewall(name, FORMER)
-    provider.start("d1")
-    provider.until_online("d1")
-    provider.start("d2", PATIENT)
-    lab.until(lambda: provider.state("d2").get("address"), what="d2 knows the address")
-    host = lab.hosts["d1"]
-    assert ADDRESS in host.run("ip", "address", "show", FORMER)
-    assert provider.senders() == {"d1": {MAC}, "d2": set()}
-    provider.load_firewall("d1", "eth1")
-    provider.until_online("d1")
-    assert ADDRESS in host.run("ip", "address", "show", "eth1")
-    assert FORMER not in host.run("ip", "link")
 
 
 def test_a_silent_provider_ends_nothing(lab: Lab, provider: Provider) -> None:

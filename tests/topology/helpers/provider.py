@@ -22,8 +22,6 @@ ROUTER, ADDRESS, OTHER = "203.0.113.1", "203.0.113.57", "203.0.113.58"
 SITE = "198.18.0.1"
 """An address in the Internet."""
 GATEWAY, CLIENT = "192.0.2.254", "192.0.2.100"
-FORMER = "dhcp-eth1"
-"""The device that earlier releases created."""
 PAGE = Path(__file__).resolve().parents[3] / "docs/internet-connection.md"
 
 

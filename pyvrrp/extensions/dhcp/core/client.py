@@ -101,7 +101,7 @@ class Grant:
 
     @property
     def way(self) -> _Variant:
-        """Messages from earlier releases end with 0 or 255."""
+        """The last byte of `answer` names it. Another value stands for the usual way."""
         return _Variant(self.answer[-1]) if self.answer and self.answer[-1] <= sum(_Variant) else _Variant(0)
 
     def is_older_than(self, known: Grant | None) -> bool:

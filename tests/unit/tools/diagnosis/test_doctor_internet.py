@@ -111,10 +111,6 @@ def test_network_manager_gives_up_the_interface() -> None:
     [
         ((("oifname", "eth1"),), None),
         ((("oifname", "ppp0"),), "nft insert rule ip t forward iifname eth0 oifname eth1 accept"),
-        (
-            (("oifname", "ppp0"), ("iifname", "dhcp-eth1")),  # the device of earlier releases
-            "nft insert rule ip t forward iifname eth0 oifname dhcp-eth1 accept",
-        ),
     ],
 )
 def test_the_firewall_must_forward(forwards: tuple[tuple[str, str], ...], command: str | None) -> None:
