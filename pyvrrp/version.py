@@ -71,7 +71,7 @@ def own_commit() -> str | None:
 
 
 def describe(version: str, commit: str | None) -> str:
-    """A version for people: ``0.2.0 (commit 1a2b3c4d)``."""
+    """A version for people: ``1.2.3 (commit 1a2b3c4d)``."""
     return f"{version} (commit {commit})" if commit else version
 
 

@@ -8,8 +8,7 @@ To stay small, this module imports nothing of pyvrrp, and neither `typing`, `sig
 gets its code from the process that launches it.
 
 A client sends a socket to the descriptor `LISTENER_FD`, and then talks on it. Each packet is a tuple in the format of
-`marshal`: its kind, the number of the script, and the values that are listed below. After an upgrade, a worker of
-version 0.2.0 may launch this file, so the packets of that version must keep their format.
+`marshal`: its kind, the number of the script, and the values that are listed below.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ STARTED = "started"
 ENDED = "ended"
 """Reply: the exit status or negative signal, the error number if it could not start, the end of standard error."""
 REFUSED = "refused"
-"""Reply without values: the script has timed out, and the kernel refuses signals to it. Older clients ignore this."""
+"""Reply without values: the script has timed out, and the kernel refuses signals to it."""
 FAILED = "failed"
 """Reply: the error with which the starter ends."""
 

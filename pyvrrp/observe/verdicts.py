@@ -49,27 +49,16 @@ class Sentence(NamedTuple):
     """The pair may work as intended. `pyvrrp doctor` gives a notice if there is a command, and otherwise nothing."""
     backup_checks: tuple[str, ...] = ()
     """Names of the trackers that fail on a director that is not master, if nothing else is wrong."""
+    down_servers: frozenset[str] = frozenset()
+    """The addresses of the virtual or real servers that it calls down."""
 
     @property
     def verdict(self) -> Verdict:
         return _VERDICTS.get(self.style, Verdict.OK)
 
-    @property
-    def down_servers(self) -> frozenset[str]:
-        """The addresses of the virtual or real servers that it calls down. See `with_down_servers`."""
-        return frozenset()
-
-
-class _AboutServers(Sentence):
-    """`Sentence` itself cannot get another field, because released programs may unpack it."""
-
-    down_servers: frozenset[str] = frozenset()
-
 
 def with_down_servers(sentence: Sentence, addresses: Iterable[str]) -> Sentence:
-    extended = _AboutServers(*sentence)
-    extended.down_servers = frozenset(addresses)
-    return extended
+    return sentence._replace(down_servers=frozenset(addresses))
 
 
 def caution(text: str) -> Sentence:

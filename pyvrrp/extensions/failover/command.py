@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
-from pyvrrp.core.vrrp.timing import OWNER_PRIORITY, handover_time
+from pyvrrp.core.vrrp.timing import handover_time
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.local_services.port_survey import Survey
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover
+from pyvrrp.net import OWNER_PRIORITY
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.supervision.command_names import members_of

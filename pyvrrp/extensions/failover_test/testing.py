@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Membership
-from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
+from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, handover_time
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.extensions.failover import command as failover
 from pyvrrp.extensions.failover import drain_command as failover_drain
@@ -31,6 +31,7 @@ from pyvrrp.extensions.local_services import stored_data as databases
 from pyvrrp.extensions.local_services.port_survey import Survey, read_ipvs_table
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover
+from pyvrrp.net import OWNER_PRIORITY
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.failover_report import (

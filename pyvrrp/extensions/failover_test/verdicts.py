@@ -7,9 +7,8 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
-from pyvrrp.core.vrrp.timing import OWNER_PRIORITY
 from pyvrrp.extensions.failover_test.units import UnitsOutcome
-from pyvrrp.net import Address
+from pyvrrp.net import OWNER_PRIORITY, Address
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows
 from pyvrrp.observe.others import describe_failures, fault
 from pyvrrp.reachability.answers import ARP_LIMIT, PARTLY_TESTED, VipPort

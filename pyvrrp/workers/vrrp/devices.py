@@ -173,8 +173,7 @@ class VmacDevices:
         return config
 
     def _inherit_settings(self) -> None:
-        """Note which devices have their settings from the last worker. Before 0.4.0, it saved no purposes, and wrote
-        fewer settings."""
+        """Note which devices have their settings from the last worker."""
         saved, self._adopted = self._adopted, {}
         for name in self._wanted.keys() & self._inherited:
             if saved.get(name) == str(self._purposes[name]):
@@ -380,7 +379,7 @@ class VmacDevices:
                 self._follow_vrf(name, found, vrf)
             self._links[name] = _Link(0, up=False, mtu=(found or parent).mtu)  # until the kernel reports it
             changed = self._write_settings(vmac)
-            if found is not None and changed & {"accept_ra", "autoconf"}:  # keepalived or an earlier release made it
+            if found is not None and changed & {"accept_ra", "autoconf"}:  # keepalived made it
                 self._vmacs.remove_autoconfigured(name, self._addresses_on(name))
             group = parent.group if vmac.group is None else vmac.group
             self._vmacs.set_up(name, None if vmac.group == self._old_groups.get(name) else group)
