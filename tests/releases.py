@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import shutil
 import subprocess
-import sys
 import tarfile
 from pathlib import Path
 
@@ -41,12 +40,7 @@ VERSIONS = {
 """The version of each commit, from the oldest."""
 LAST_RELEASE = list(VERSIONS)[-1]
 """The commit against which upgrades, downgrades and mixed pairs are tested."""
-
-
-def require_upgrade_in_place(commit: str | None) -> None:
-    """Skip the test if a running daemon of this commit cannot use new files. older-releases.md states this limit."""
-    if commit == "287b4ef" and sys.version_info >= (3, 15):
-        pytest.skip("with Python 3.15, dataclasses makes 287b4ef load its own table of old names before the upgrade")
+LAST_VERSION = VERSIONS[LAST_RELEASE]
 
 
 def git(*arguments: str | Path, cwd: Path = ROOT) -> subprocess.CompletedProcess[bytes]:

@@ -11,7 +11,7 @@ from collections import Counter
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.releases import ROOT, VERSIONS, git
+from tests.releases import LAST_RELEASE, ROOT, git
 
 _DEFINITION = r"^ *(async )?def test_[[:alnum:]_]+"
 
@@ -42,7 +42,7 @@ def removed_tests(commit: str, root: Path = ROOT) -> list[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.removed", description=__doc__)
-    parser.add_argument("commit", nargs="?", default=list(VERSIONS)[-1])
+    parser.add_argument("commit", nargs="?", default=LAST_RELEASE)
     commit = parser.parse_args().commit
     try:
         removed = removed_tests(commit)

@@ -1,8 +1,9 @@
-"""How long `pyvrrp failover --drain` needs until the VIP of a busy master has moved, beside pyvrrp 0.4.0.
+"""How long `pyvrrp failover --drain` needs until the VIP of a busy master has moved, beside the last release.
 
-keepalived has no drains, so the first figure of each row is that of pyvrrp 0.4.0. The master has a stateful firewall.
-Each client has its own address, and conntrack has four ended connections for each open one. The CPU time and the peak
-memory are those of all processes of the master's daemon. In the rows `drain-nat`, the firewall redirects the port.
+keepalived has no drains, so the first figure of each row is that of the last release. The master has a stateful
+firewall. Each client has its own address, and conntrack has four ended connections for each open one.
+The CPU time and the peak memory are those of all processes of the master's daemon.
+In the rows `drain-nat`, the firewall redirects the port.
 """
 
 from __future__ import annotations
@@ -22,13 +23,13 @@ import pytest
 
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time, resident
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.drains import Pair
 from tests.topology.helpers.lab import VIP, Lab, instance
 from tests.topology.helpers.net import Host, inside
 
-EARLIER = "0.4.0"
 PORT, REDIRECTED_PORT = 80, 81
 CASES = {
     "drain-5000": (5000, PORT),
@@ -43,7 +44,7 @@ FIREWALL = f"""table ip firewall {{
     chain first {{ type nat hook prerouting priority -100; tcp dport {REDIRECTED_PORT} redirect to {PORT}; }}
 }}"""
 ROWS = tuple(
-    Row(name=name + suffix, what=f"drain of {number:,} connections, beside {EARLIER}: {what}", unit=unit, ratio=1)
+    Row(name=name + suffix, what=f"drain of {number:,} connections, beside {LAST_VERSION}: {what}", unit=unit, ratio=1)
     for name, (number, _) in CASES.items()
     for suffix, what, unit in (("", "handover", "s"), ("-cpu", "CPU time", "s"), ("-memory", "memory", "MiB"))
 )
@@ -70,8 +71,8 @@ def connect_clients(stack: ExitStack, client: Host, server: socket.socket, numbe
 
 def measure_case(program: str, number: int, port: int) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as directory, closing(Lab(Path(directory))) as lab, ExitStack() as stack:
-        if program == EARLIER:
-            add_release(EARLIER, lab.directory, stack.enter_context(pytest.MonkeyPatch.context()))
+        if program == LAST_VERSION:
+            add_release(LAST_VERSION, lab.directory, stack.enter_context(pytest.MonkeyPatch.context()))
         client, pair, servers = lab.net.add_host("client"), Pair(lab, stack), {}
         lab.net.plug(client, "eth0", "br0")
         client.run_ip("link set eth0 up", "address add 192.0.2.50/24 dev eth0", "route add local 10.0.0.0/8 dev lo")
@@ -108,4 +109,4 @@ def measure(program: str, names: Collection[str]) -> Mapping[str, float]:
 
 
 if __name__ == "__main__":
-    main(__doc__, ROWS, measure, programs=(EARLIER, OURS))
+    main(__doc__, ROWS, measure, programs=(LAST_VERSION, OURS))

@@ -26,7 +26,7 @@ from pyvrrp.wire import ipvs_connections as wire
 from pyvrrp.workers.vrrp.ipvs_sync import IpvsSync
 from tests.kernel.helpers.copying_pair import INSIDE, configuration, copied
 from tests.kernel.helpers.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, pool, private, public, virtual
-from tests.releases import unpack
+from tests.releases import LAST_RELEASE, unpack
 from tests.topology.helpers import daemons
 from tests.topology.helpers.commands import install_program
 from tests.topology.helpers.net import Host, inside
@@ -296,7 +296,7 @@ def test_the_sync_daemon_and_its_sysctls_are_cleaned_up(bed: TrafficBed) -> None
 
 
 @pytest.mark.release
-def test_a_pair_with_version_0_6_works_in_both_roles(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pair_with_the_last_release_works_in_both_roles(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
     bed.answer_through("DR")
     for server in bed.servers.values():
         server.run_ip(f"route replace {CLIENT}/32 via {INSIDE}")
@@ -304,7 +304,7 @@ def test_a_pair_with_version_0_6_works_in_both_roles(bed: TrafficBed, monkeypatc
     bed.start(configuration(150), "d1")
     bed.until(lambda: GROUP in sync_daemons(bed.directors["d1"]), what="the stream runs")
     bed.until(lambda: len(bed.table("d1")) == 12, what="d1 balances")
-    install_program(bed.directory / "pyvrrpd", unpack("091dcf3c", bed.directory / "old"))
+    install_program(bed.directory / "pyvrrpd", unpack(LAST_RELEASE, bed.directory / "old"))
     monkeypatch.setitem(daemons.PROGRAMS, daemons.OURS, str(bed.directory / "pyvrrpd"))
     with ExitStack() as stack:
         opened = []

@@ -13,6 +13,7 @@ import pytest
 
 from tests.kernel.helpers.init_bed import InitBed
 from tests.kernel.helpers.traffic_bed import NAMES, VIP, private
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import BIN, OURS, Daemon
 
@@ -102,17 +103,17 @@ def weights(bed: InitBed, director: str) -> list[int]:
 
 
 @pytest.mark.release
-@pytest.mark.parametrize(("backup", "its_weights"), [(OURS, [10, 10, 1]), ("0.10.0", [1, 1, 1])])
+@pytest.mark.parametrize("backup", [OURS, LAST_VERSION])
 def test_a_pair_continues_a_slow_start_and_reports_no_difference(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, backup: str, its_weights: list[int]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, backup: str
 ) -> None:
-    add_release("0.10.0", tmp_path, monkeypatch)
+    its_weights = [10, 10, 1]
+    add_release(LAST_VERSION, tmp_path, monkeypatch)
     with closing(InitBed(tmp_path, 2)) as bed:
         bed.init()
         for name, program in (("d1", OURS), ("d2", backup)):
             text = bed.files[name].replace("advert_int 0.2", "advert_int 2")  # a busy machine must cause no failover
-            if program == OURS:
-                text = text.replace("protocol TCP", "protocol TCP\nslow_start 9000")
+            text = text.replace("protocol TCP", "protocol TCP\nslow_start 9000")
             bed.daemons[name] = Daemon(program, bed.directors[name], tmp_path, text)
             bed.until(lambda: bed.directors["d1"].holds(VIP), what="d1 is master")
         bed.until(lambda: "copied from" in bed.daemons["d2"].log(), what="the directors are connected")

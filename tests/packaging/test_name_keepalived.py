@@ -166,6 +166,12 @@ def add_settings(director: BootedDirector) -> None:
     director("systemctl daemon-reload; systemctl start user")
 
 
+def stop_and_start(director: BootedDirector) -> None:
+    """A daemon of these releases is too old for `pyvrrp restart`."""
+    director("systemctl restart pyvrrp")
+    director.until(HAS_VIP)
+
+
 def assert_is_renamed(director: BootedDirector) -> None:
     assert director.show("Id") == "keepalived.service"
     assert director.show("MainPID", "keepalived") == director("cat /run/keepalived.pid")
@@ -225,7 +231,8 @@ def test_upgrade_with_pip(director: BootedDirector, release: str, tmp_path: Path
     director.until_program_is_copied()
     with director.stays_master():
         install_as_pip(director)
-        director("pyvrrp install --yes; systemctl daemon-reload; pyvrrp restart")
+        director("pyvrrp install --yes; systemctl daemon-reload")
+    stop_and_start(director)
     assert_is_renamed(director)
     director("systemctl stop keepalived")
     director(HAS_VIP, 1)
@@ -261,7 +268,8 @@ def test_upgrade_with_dpkg(director: BootedDirector, release: str, package: Path
     director.start()
     director.until_program_is_copied()
     with director.stays_master():
-        assert "No state has changed." in director("dpkg --force-unsafe-io --install /tmp/files/new.deb")
+        assert "systemctl restart pyvrrp" in director("dpkg --force-unsafe-io --install /tmp/files/new.deb 2>&1")
+    stop_and_start(director)
     assert_is_renamed(director)
     director("[ $(realpath /usr/sbin/keepalived) = /usr/bin/pyvrrpd ]")
     director("dpkg --force-unsafe-io --remove pyvrrp")

@@ -187,8 +187,9 @@ def test_upgrade_from_the_last_release_without_diversions(director: BootedDirect
     director.until(is_master_on_the_bus)
     director.until_program_is_copied()
     with director.stays_master():
-        assert "No state has changed." in director(new)
-        director.until(is_master_on_the_bus)
+        assert "systemctl restart pyvrrp" in director(f"{new} 2>&1")
+    director("systemctl restart pyvrrp")
+    director.until(is_master_on_the_bus)
     assert director("grep -rl own=.org.keepalived /etc/dbus-1 /usr/share/dbus-1").split("/")[-1] == "pyvrrp.conf"
     assert director("find /etc/dbus-1 /usr/share/dbus-1 -name 'org.keepalived*.conf*'") == ""
 

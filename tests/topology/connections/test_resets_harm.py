@@ -17,6 +17,7 @@ import pytest
 from pyvrrp.extensions.resets.core.machine import SETTLE_TIME
 from pyvrrp.extensions.resets.core.own import GRACE_TIME
 from pyvrrp.time_units import seconds
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.gateways import helper
@@ -182,8 +183,8 @@ def test_a_connection_that_nat_forwards(site: WaitingSite, lab: Lab) -> None:
 
 @pytest.mark.release
 def test_a_partner_without_the_feature(site: WaitingSite, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    add_release("0.14.0", lab.directory, monkeypatch)
-    site.start_files(site.conf("d1"), site.conf("d2").replace(KEYWORD, ""), programs=(OURS, "0.14.0"))
+    add_release(LAST_VERSION, lab.directory, monkeypatch)
+    site.start_files(site.conf("d1"), site.conf("d2").replace(KEYWORD, ""), programs=(OURS, LAST_VERSION))
     waiters = [site.connect()]
     if site.keyword:
         lab.until(lambda: site.resets("d1").listed == 1, what="d1 lists the connection")

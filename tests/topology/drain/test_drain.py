@@ -16,7 +16,7 @@ from pyvrrp.cli.failover import failover, resume
 from pyvrrp.observe.control import RefusedError, read_status, run_command
 from pyvrrp.reachability.neighborhood import Neighborhood
 from pyvrrp.time_units import MINUTE, SECOND
-from tests.topology.helpers.commands import add_release, events, restart, until_reloaded
+from tests.topology.helpers.commands import events, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS, show
 from tests.topology.helpers.drains import Pair, ended, is_reset, traces
 from tests.topology.helpers.echo import works
@@ -319,18 +319,6 @@ def test_a_third_director_waits_for_the_end_of_a_drain(pair: Pair, lab: Lab) -> 
     with pytest.raises(RefusedError, match=r"192\.0\.2\.1 would lose 1 open connection if 192\.0\.2\.3 took over"):
         api.failover("web", drain=MINUTE, socket=pair.socket("d2"))
     assert works(connection)
-
-
-@pytest.mark.release
-@pytest.mark.normal_priority
-def test_an_older_director_is_refused(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    add_release("0.2.0", lab.directory, monkeypatch)
-    echo = pair.start(program="0.2.0")
-    status, output = ended(pair.command("failover", "--drain", "5m"))
-    assert (status, echo.server()) == (1, "d1")
-    assert "192.0.2.2 does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer" in " ".join(output.split())
-    assert ended(pair.command("failover"))[0] == 0
-    assert echo.server() == "d2"
 
 
 def kill_daemon(lab: Lab, name: str) -> None:

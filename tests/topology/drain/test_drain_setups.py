@@ -12,6 +12,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.reachability.neighborhood import Neighborhood
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.drains import Pair, ended, is_reset, traces
 from tests.topology.helpers.echo import PORT, TIMEOUT, works
@@ -238,11 +239,9 @@ def test_the_old_master_answers_arp_for_a_local_range(pair: Pair, lab: Lab, stac
 
 @pytest.mark.release
 @pytest.mark.normal_priority
-def test_both_directions_with_a_director_without_the_path_test(
-    pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    add_release("0.4.0", lab.directory, monkeypatch)
-    echo = pair.start("preempt_delay 1", program="0.4.0")
+def test_both_directions_with_the_last_release(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    add_release(LAST_VERSION, lab.directory, monkeypatch)
+    echo = pair.start("preempt_delay 1", program=LAST_VERSION)
     for word, old, new in (("failover", "d1", "d2"), ("resume", "d2", "d1")):
         connection = echo.connect(old)
         command = pair.command(word, "--drain", "5m")
@@ -250,4 +249,4 @@ def test_both_directions_with_a_director_without_the_path_test(
         assert works(connection)
         connection.close()
         status, output = ended(command)
-        assert (status, "the path was not tested" in output) == (0, True), output
+        assert (status, "not tested" in output) == (0, False), output

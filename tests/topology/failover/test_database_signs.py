@@ -11,6 +11,7 @@ import pytest
 
 from pyvrrp import api
 from pyvrrp.time_units import SECOND
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.lab import CALM, Lab, instance
@@ -51,7 +52,7 @@ def test_only_the_standby_has_the_script(lab: Lab) -> None:
     assert report.ending is api.Ending.PASSED
 
 
-@pytest.mark.parametrize("standby", [OURS, pytest.param("0.14.0", marks=pytest.mark.release)])
+@pytest.mark.parametrize("standby", [OURS, pytest.param(LAST_VERSION, marks=pytest.mark.release)])
 def test_a_busy_standby_is_not_promoted(
     lab: Lab, standby: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -77,12 +78,13 @@ def test_a_busy_standby_is_not_promoted(
 
 @pytest.mark.release
 @pytest.mark.parametrize(
-    ("programs", "options"), [((OURS, "0.13.0"), ()), (("0.13.0", OURS), ()), (("0.13.0", OURS), ("--allow-database",))]
+    ("programs", "options"),
+    [((OURS, LAST_VERSION), ()), ((LAST_VERSION, OURS), ()), ((LAST_VERSION, OURS), ("--allow-database",))],
 )
-def test_a_director_with_release_0_13(
+def test_a_director_with_the_last_release(
     lab: Lab, programs: tuple[str, str], options: tuple[str, ...], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    add_release("0.13.0", tmp_path, monkeypatch)
+    add_release(LAST_VERSION, tmp_path, monkeypatch)
     master = start_pair(lab, *programs)
     for command in ("failover --drain 10s", "resume --drain 10s", "failover --test --port none"):
         lab.until(lab.daemons["d1"].count_connected, what="they are connected")

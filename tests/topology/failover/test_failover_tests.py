@@ -18,6 +18,7 @@ import pytest
 from pyvrrp.cli.failover import failover, resume, try_failover
 from pyvrrp.observe.control import read_status
 from pyvrrp.time_units import SECOND
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, crash, pyvrrp
 from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
@@ -351,19 +352,12 @@ def test_connected_backup_asks_before_the_handover(lab: Lab, run: Run, listeners
 def test_the_other_director_runs_the_last_release(
     lab: Lab, run: Run, listeners: Listeners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    add_release("0.2.0", lab.directory, monkeypatch)
+    add_release(LAST_VERSION, lab.directory, monkeypatch)
     for host in lab.hosts.values():
         listeners.tcp(host, 80, address=VIP)
-    start(lab, calm(150, "keep_connections"), calm(100, "keep_connections"), "0.2.0")
+    start(lab, calm(150, "keep_connections"), calm(100, "keep_connections"), LAST_VERSION)
     until_connected(lab)
     assert run()[0] == 0
-    until_connected(lab)
-    status, output = run(on="d2")
-    assert (status, output.splitlines()[0]) == (
-        1,
-        "pyvrrp: the running daemon is pyvrrpd 0.2.0, which cannot test a failover",
-    )
-    assert output.endswith(": pyvrrp restart\n")
 
 
 @contextlib.contextmanager

@@ -16,6 +16,7 @@ from pyvrrp.observe.control import read_status
 from pyvrrp.observe.others import Outlook
 from pyvrrp.observe.summary import summarize
 from pyvrrp.time_units import SECOND
+from tests.releases import LAST_VERSION
 from tests.topology.helpers import ufw
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS
@@ -265,12 +266,12 @@ def test_the_probe_reports_what_a_gateway_with_docker_and_a_port_lacks(lab: Lab,
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("programs", [(OURS, "0.13.0"), ("0.13.0", OURS)], ids=["old backup", "old master"])
-def test_a_pair_with_an_earlier_release_gets_no_alarm(
+@pytest.mark.parametrize("programs", [(OURS, LAST_VERSION), (LAST_VERSION, OURS)], ids=["old backup", "old master"])
+def test_a_pair_with_the_last_release_gets_no_alarm(
     lab: Lab, run: Run, programs: tuple[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Neither director forwards IPv6."""
-    add_release("0.13.0", lab.directory, monkeypatch)
+    add_release(LAST_VERSION, lab.directory, monkeypatch)
     start(lab, f"keep_connections\n{TWO_SIDES}", programs=programs)
     for host in lab.hosts.values():
         host.set_sysctls(f"{FORWARD_6}=0")

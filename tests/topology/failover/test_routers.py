@@ -24,6 +24,7 @@ from pyvrrp.observe.control import read_status
 from pyvrrp.observe.failover_report import Ending
 from pyvrrp.time_units import SECOND
 from pyvrrp.tools.failover_client import end_test, run_test
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.helpers.findings import conf, doctor, of, repair, report
@@ -33,7 +34,6 @@ from tests.topology.helpers.routed_network import ROUTER, ROUTER_6, ROUTER_MAC, 
 
 pytestmark = pytest.mark.root
 
-LAST_RELEASE = "0.11.0"
 PINGS = ("icmp type echo-request", "icmpv6 type echo-request")
 FOLLOWED = "The gateway {router} has followed {vip} to the other director and back."
 NOT_TESTED = "behind a router were not tested: "
@@ -260,7 +260,7 @@ HEALTHY = [
         test_says="has followed {vip} to the other director and back; clients of",
     ),
     Network("other director runs keepalived", other_program=KEEPALIVED),
-    Network("other director runs the last release", versions=(4,), other_program=LAST_RELEASE),
+    Network("other director runs the last release", versions=(4,), other_program=LAST_VERSION),
     Network(
         "router ignores announcements, and a script runs arping",
         (ignore_announcements,),
@@ -423,8 +423,8 @@ def test_the_commands_agree_with_the_client(
     words = {"vip": vip, "router": ROUTER if version == 4 else ROUTER_6}
     for step in row.steps:
         step(network, vip)
-    if row.other_program == LAST_RELEASE:
-        add_release(LAST_RELEASE, lab.directory, monkeypatch)
+    if row.other_program == LAST_VERSION:
+        add_release(LAST_VERSION, lab.directory, monkeypatch)
     start(network, row, vip)
     assert row.doctor_says.format(**words) in compare_doctor(network, "d1", vip)
     compare_doctor(network, "d2", vip)

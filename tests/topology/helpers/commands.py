@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 import subprocess
+import zipfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
@@ -93,3 +95,13 @@ def replace_files(site: Path, source: Path) -> None:
             copy = Path(cache_from_source(site / module.relative_to(source)))
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(compiled, copy)
+
+
+def own_package(pid: int) -> bytes:
+    """`pyvrrp/__init__` from the daemon's copy of its program, which it writes soon after its start."""
+    for file in Path(f"/proc/{pid}/fd").iterdir():
+        with suppress(FileNotFoundError):  # closed meanwhile
+            if "pyvrrp-program" in os.readlink(file) and zipfile.is_zipfile(file):
+                with zipfile.ZipFile(file) as copy:
+                    return b"".join(copy.read(name) for name in copy.namelist() if name.startswith("pyvrrp/__init__."))
+    return b""

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.releases import VERSIONS, unpack
+from tests.releases import LAST_RELEASE, unpack
 from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
 from tests.topology.helpers.machines import Machines
 from tests.topology.helpers.replay import Phase, Scrape
@@ -70,7 +70,7 @@ class Setup:
     keepalived: str = ""
     """The director that runs keepalived, and is no target."""
     released: str = ""
-    """The director that runs 0.12.0."""
+    """The director that runs the last release."""
     second_pair: str = ""
     """The directors that are in another network with the same addresses."""
 
@@ -149,8 +149,7 @@ class MonitoredSite:
         if name == self.setup.keepalived:
             command = PROGRAMS[KEEPALIVED]
         elif name == self.setup.released:
-            (commit,) = (commit for commit, version in VERSIONS.items() if version == "0.12.0")
-            command = f"PYTHONPATH={unpack(commit, self.folder / 'release')} {command}"
+            command = f"PYTHONPATH={unpack(LAST_RELEASE, self.folder / 'release')} {command}"
         self.run(name, f"STATE_DIRECTORY=/var/lib/pyvrrp {command}")
 
     def edit(self, names: str, pattern: str, replacement: str) -> None:

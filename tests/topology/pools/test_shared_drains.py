@@ -17,6 +17,7 @@ from pyvrrp.cli.drain import drain, undrain
 from pyvrrp.observe.control import read_status
 from pyvrrp.observe.views import notes
 from pyvrrp.time_units import SECOND
+from tests.releases import LAST_VERSION
 from tests.topology.helpers.commands import add_release, restart
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import VIP, Lab
@@ -156,20 +157,15 @@ def test_unless_last_lets_one_of_two_jobs_pass(site: SharingSite) -> None:
 
 @pytest.mark.release
 @pytest.mark.parametrize("old", ["d1", "d2"], ids=["master", "backup"])
-def test_unless_last_beside_a_director_with_0_10_0(
-    site: SharingSite, monkeypatch: pytest.MonkeyPatch, old: str
-) -> None:
+def test_unless_last_beside_the_last_release(site: SharingSite, monkeypatch: pytest.MonkeyPatch, old: str) -> None:
     lab, new = site.lab, "d2" if old == "d1" else "d1"
-    add_release("0.10.0", lab.directory, monkeypatch)
-    lab.start("d1", "0.10.0" if old == "d1" else OURS, configuration("d1", check=CHECK))
+    add_release(LAST_VERSION, lab.directory, monkeypatch)
+    lab.start("d1", LAST_VERSION if old == "d1" else OURS, configuration("d1", check=CHECK))
     lab.until_master("d1")
-    lab.start("d2", "0.10.0" if old == "d2" else OURS, configuration("d2"))
+    lab.start("d2", LAST_VERSION if old == "d2" else OURS, configuration("d2"))
     site.until_connected(2)
     lab.until_logged("d1", "Removing service")
 
-    assert "0.10.0, which cannot drain with --unless-last" in site.run(old, drain_unless_last, FIRST, status=1)
-    with pytest.raises(api.RefusedError, match="cannot drain with --unless-last"):
-        api.drain(FIRST, unless_last=True, socket=site.socket(old))
     assert "is the last server" in site.run(new, drain_unless_last, SECOND_SERVER, status=1)
     for name in ("d1", "d2"):
         site.until_drained(name)

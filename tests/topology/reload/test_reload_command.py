@@ -12,9 +12,6 @@ import pytest
 
 from pyvrrp import api
 from pyvrrp.observe.control import PATIENCE
-from tests.releases import unpack
-from tests.topology.helpers import daemons
-from tests.topology.helpers.commands import install_program
 from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.lab import VIP, Lab, instance
 
@@ -147,17 +144,3 @@ def test_a_strict_plan_of_a_file_that_is_not_in_place(lab: Lab, tmp_path: Path) 
     write(lab, instance(vrid=52))
     assert "the running configuration stays active" in reload(lab, "--strict", status=1)
     assert lab.daemons["d1"].instance("VI_1")["virtual_router_id"] == 51
-
-
-@pytest.mark.release
-def test_a_daemon_of_0_10_0_refuses_to_plan_a_file(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    program = tmp_path / "pyvrrpd"
-    install_program(program, unpack("cedd08d5", tmp_path / "release"))
-    monkeypatch.setitem(daemons.PROGRAMS, OURS, str(program))
-    lab.start("d1", OURS, instance(vrid=51))
-    lab.until_master("d1")
-    write(lab, instance(vrid=52))
-    refusal = reload(lab, "--plan", str(lab.daemons["d1"].conf), status=1)
-    assert "pyvrrpd 0.10.0, which cannot plan another file than its own" in refusal
-    assert "virtual_router_id" not in refusal
-    assert "can cause a split brain" in reload(lab, "--plan", "--strict", status=1)

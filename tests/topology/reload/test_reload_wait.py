@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 import json
-from pathlib import Path
 
 import pytest
 
 from pyvrrp.cli.reload import reload
 from pyvrrp.time_units import SECOND
-from tests.releases import unpack
-from tests.topology.helpers import daemons
-from tests.topology.helpers.commands import install_program
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import Lab, instance
 
@@ -79,19 +75,3 @@ def test_a_new_script_user_must_pass_too(lab: Lab, capsys: pytest.CaptureFixture
     assert "10.0.0.2:80" not in errors
 
     assert reload_with(lab, as_root, strict=True, wait=60 * SECOND) == 0
-
-
-@pytest.mark.release
-def test_a_daemon_of_0_11_0_cannot_wait_but_refuses_new_errors(
-    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    program = tmp_path / "pyvrrpd"
-    install_program(program, unpack("60f2c43a", tmp_path / "release"))
-    monkeypatch.setitem(daemons.PROGRAMS, OURS, str(program))
-    lab.start("d1", OURS, instance(more="old_typo"))
-    lab.until_master("d1")
-    assert reload_with(lab, instance(), wait=SECOND) == 1
-    assert "pyvrrpd 0.11.0, which cannot wait for new trackers and health checks" in capsys.readouterr().err
-    assert reload_with(lab, instance(more="new_typo"), strict=True) == 1
-    assert lab.daemons["d1"].show()["daemon"]["last_reload"] is None
-    assert reload_with(lab, "\n" + instance(more="old_typo"), strict=True) == 0
