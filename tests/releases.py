@@ -11,8 +11,6 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[1]
-RELEASES = sorted(path.parent.name for path in ROOT.glob("tests/unit/released/*/attributes.json"))
-"""Their commits."""
 VERSIONS = {
     "8a9fe8d": "0.1.0",
     "287b4ef": "0.1.0",

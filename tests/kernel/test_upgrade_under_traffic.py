@@ -18,7 +18,7 @@ from tests.topology.helpers import daemons
 from tests.topology.helpers.commands import install_program, own_package, replace_files
 from tests.topology.helpers.net import monitored
 
-pytestmark = [pytest.mark.uml, pytest.mark.root]
+pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 COST = 60
 FAMILIES = ("inet", "inet6")
 

@@ -5,6 +5,7 @@
 
 import json
 import lzma
+import re
 from dataclasses import MISSING, fields, is_dataclass, replace
 from pathlib import Path
 
@@ -17,11 +18,14 @@ from pyvrrp.record.release_rules import rules_of
 from pyvrrp.record.stored_names import CLASSES, FIELDS
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
+from tests.releases import LAST_RELEASE
 from tests.unit.released.helpers.attributes import attributes, classes
 
 HERE = Path(__file__).parent
 RECORDINGS = sorted((HERE / "recordings").iterdir())
 PRESENT = classes()
+NOT_RECORDED = (HERE / "not_recorded.txt").read_text().split()
+"""The lists of the first builds also have classes that no recording holds, or that `format_1` translates. Add none."""
 
 
 def present(name):
@@ -34,7 +38,7 @@ RELEASED = sorted(
         (name, tuple(attributes))
         for listing in HERE.glob("*/attributes.json")
         for name, attributes in json.loads(listing.read_text()).items()
-        if present(name) in PRESENT
+        if name not in NOT_RECORDED
     },
     key=str,
 )
@@ -106,6 +110,7 @@ def test_this_release_and_later_ones_have_the_default_rules(release):
 def test_each_attribute_of_a_recording_has_a_place(name, old):
     """If this fails, add a row to `pyvrrp/record/stored_names.py`."""
     cls = recorded_class(name)
+    assert present(name) in PRESENT, "`helpers.attributes` must find this class, or the next release will not list it"
     now = attributes(cls)
     if issubclass(cls, tuple):
         assert len(cls._fields) - len(cls._field_defaults) <= len(old) <= len(now), (
@@ -121,3 +126,22 @@ def test_each_attribute_of_a_recording_has_a_place(name, old):
             field.name for field in fields(cls) if (field.default, field.default_factory) == (MISSING, MISSING)
         } - set(here)
         assert not new, f"give {sorted(new)} of {cls} default values"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("path", RECORDINGS, ids=lambda path: path.stem)
+def test_each_class_in_a_recording_is_guarded(path):
+    text = lzma.decompress(path.read_bytes()).decode()
+    if json.loads(text.partition("\n")[0])["pyvrrp_recording"] > 1:
+        names = set(re.findall(r'"~\w*":"((?:core|model|wire)\.[\w.]+)"', text))
+        assert names
+        assert {recorded_class(name) for name in names} <= {recorded_class(name) for name, _ in RELEASED}
+
+
+def test_each_stored_name_leads_to_a_class():
+    assert all(isinstance(recorded_class(name), type) for name in (*CLASSES, *FIELDS))
+
+
+def test_the_last_release_has_its_classes_and_recordings():
+    assert (HERE / LAST_RELEASE / "attributes.json").exists()
+    assert len([path for path in RECORDINGS if LAST_RELEASE in path.name]) >= 3

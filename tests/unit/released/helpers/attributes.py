@@ -19,13 +19,19 @@ from pyvrrp.core.vrrp import messages as vrrp
 from pyvrrp.core.vrrp.conditions import TrackerResult
 from pyvrrp.core.vrrp.receiver import ReceivedAdvert, Rejected
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
+from pyvrrp.model.addresses import Scope
 from pyvrrp.model.config import Config
+from pyvrrp.model.lvs import ServiceFlag
 from pyvrrp.model.packed_servers import RealServers
-from pyvrrp.wire.bfd import ControlPacket
+from pyvrrp.model.real_server import RealServer
+from pyvrrp.model.routing import EncapType, RouteType, RuleAction
+from pyvrrp.wire.bfd import ControlPacket, Diagnostic
 
 MESSAGES = (vrrp.Event, vrrp.Action, lvs.Event, lvs.Action, bfd.Event, bfd.Action)
 MEMORY = (VrrpSnapshot, TrackerResult, ReceivedAdvert, Rejected, MarkTable, Service, Destination, ControlPacket)
 """What the tables in `pyvrrp/record` refer to."""
+WITHOUT_HINT = (RealServer, Diagnostic, EncapType, RuleAction, RouteType, Scope, ServiceFlag)
+"""No type hint leads to these: real servers are packed, and the others are in fields of the type int."""
 ROOMS = [
     importlib.import_module(f"pyvrrp.model.{module.name}") for module in pkgutil.iter_modules(pyvrrp.model.__path__)
 ]
@@ -35,7 +41,7 @@ NAMES = {name: member for room in ROOMS for name, member in vars(room).items() i
 
 def classes():
     """Each class that a recording may hold, under its name there."""
-    found, waiting = set(), [Config, *MESSAGES, *MEMORY]
+    found, waiting = set(), [Config, *MESSAGES, *MEMORY, *WITHOUT_HINT]
     while waiting:
         hint = waiting.pop()
         waiting += get_args(hint)
