@@ -24,7 +24,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | settings with which drain_timeout cannot work | `drain_timeout` |
 | a slow takeover; takeovers during short gaps (only for doctor) | `down_timer` |
 | scripts; exit statuses that say nothing | `scripts`, `statuses` |
-| checks of `pyvrrp init` for a database that must be replaced | `written_checks` |
+| checks of `pyvrrp init` for a database that must be replaced | `unsafe_database_checks` |
 | virtual servers; the routes to real servers; master-only pools | `virtual_servers`, `routes`, `master_pools` |
 | `ops` with NAT; the service of an ipvsadm command | `pool_udp`, `ipvsadm_commands` |
 | hashing schedulers that refuse clients; a slow track_virtual_servers | `server_failures` |

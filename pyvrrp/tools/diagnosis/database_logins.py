@@ -35,7 +35,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import trackers_succeed
 from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT, Unread
 from pyvrrp.tools.diagnosis.finding import edit, finding, unchecked
-from pyvrrp.tools.diagnosis.written_checks import CHECK, listeners_of, tracked_checks
+from pyvrrp.tools.diagnosis.unsafe_database_checks import CHECK, listeners_of, tracked_checks
 
 _SERVICE_ENVIRONMENT: Final = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 """Under systemd, the daemon has neither the home directory nor the variables of the operator's shell."""

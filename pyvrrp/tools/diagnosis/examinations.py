@@ -72,7 +72,7 @@ def _tracked_gateways(case: Case) -> Iterator[ConfigProblem]:
 def _scripts(case: Case) -> Iterator[ConfigProblem]:
     """The text of a script does not show which of its commands run. So `doctor` prints most warnings as notices."""
     if case.loaded.scripts:
-        from pyvrrp.tools.diagnosis import scripts, written_checks
+        from pyvrrp.tools.diagnosis import scripts, unsafe_database_checks
 
         yield from scripts.other_names(case)
         examinations = (
@@ -85,7 +85,7 @@ def _scripts(case: Case) -> Iterator[ConfigProblem]:
         )
         for problem in diagnose(case, examinations):
             yield replace(problem, minor=True)
-        yield from written_checks.unsafe_checks(case)
+        yield from unsafe_database_checks.unsafe_checks(case)
 
 
 EXAMINATIONS: Final[tuple[Examination, ...]] = (

@@ -17,7 +17,7 @@ from pyvrrp.tools.database_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, RE
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.diagnosis.facts import Host
-from pyvrrp.tools.diagnosis.written_checks import unsafe_checks
+from pyvrrp.tools.diagnosis.unsafe_database_checks import unsafe_checks
 
 VIP = "192.0.2.10"
 
