@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import SECOND, Micros
-from pyvrrp.url_passwords import hide_url_passwords
+from pyvrrp.url_passwords import HIDDEN, hide_url_passwords
 
 PROCESS_SEARCHES: Final = "killall|pidof|pgrep|pkill|ps"
 """A pattern for the programs with which a script looks for a process."""
@@ -24,7 +25,15 @@ class Command:
     """None: the group of the user. With ``:`` before the name, the process also gets the supplementary groups."""
 
     def __str__(self) -> str:
-        """The command for users, without the passwords in its URLs."""
+        """Its name in messages: the program. The arguments can have passwords.
+
+        So can the first word, if it sets a variable or is a whole command in quotes.
+        """
+        return re.sub(r"(?s)([\s=]).*", rf"\1{HIDDEN}", hide_url_passwords("".join(self.words[:1])))
+
+    @property
+    def line(self) -> str:
+        """The program with its arguments, without the passwords in URLs. Do not log or show it."""
         return hide_url_passwords(" ".join(self.words))
 
     @property

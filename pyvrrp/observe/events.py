@@ -15,10 +15,12 @@ import os
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
+from dataclasses import replace
 from io import BufferedReader
 from itertools import islice
 from typing import Any, Final
 
+from pyvrrp.core.notes import Kind, Note
 from pyvrrp.data_classes import frozen
 from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import SOCKET_DIRECTORY, NoDaemonError, NotAllowedError, VersionError, socket_path
@@ -60,6 +62,34 @@ class Event:
     """Number of similar events that were merged into this one."""
     since: Micros | None = None
     """When the first of these happened; None if `times` is 1."""
+    is_public: bool = False
+    """Whether the status page may show the text and the causes: they cannot have a secret. False before 0.16.0."""
+
+
+_PLAIN_KINDS: Final = frozenset(
+    {Kind.STATE, Kind.PRIORITY, Kind.TRACKER, Kind.PAUSE, Kind.REFUSED, Kind.ADDRESSES, Kind.TWO_MASTERS, Kind.REPAIR}
+    | {Kind.KERNEL, Kind.QUORUM, Kind.ANNOUNCEMENT, Kind.BFD, Kind.CONNECTIONS, Kind.SCRIPT, Kind.TEST, Kind.DAEMON}
+)
+"""Their texts and own causes never quote the arguments or the output of a script, a URL, or the configuration."""
+_KINDS_WITH_PLAIN_TEXT: Final = _PLAIN_KINDS | {Kind.SERVER, Kind.COMMAND, Kind.WORKER}
+"""Their texts do not, whichever release has written them."""
+_PLAIN_RELOADS: Final = ("reload begins", "reload complete")
+
+
+def is_public(note: Note) -> bool:
+    """Whether the status page may show the text and the cause of a note."""
+    return note.kind in _PLAIN_KINDS or note.kind is Kind.UNIT or (_has_plain_text(note) and not note.why)
+
+
+def _has_plain_text(event: Event | Note) -> bool:
+    return event.kind in _KINDS_WITH_PLAIN_TEXT or event.text in _PLAIN_RELOADS
+
+
+def public_event(event: Event) -> Event:
+    """The part of an event that the status page may show."""
+    if event.is_public:
+        return event
+    return replace(event, text=event.text if _has_plain_text(event) else "see pyvrrp events", causes=())
 
 
 def segments(directory: str) -> list[int]:

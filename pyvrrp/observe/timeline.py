@@ -14,7 +14,7 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, reason_of
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.net import is_address
-from pyvrrp.observe.events import Event, read_event
+from pyvrrp.observe.events import Event, public_event, read_event
 from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_changes, read_known_directors, saved_at
 from pyvrrp.observe.others import own_addresses
 from pyvrrp.time_units import MINUTE, SECOND, Micros
@@ -94,11 +94,14 @@ class Timeline:
     histories: tuple[AddressHistory, ...] = ()
 
 
-def read_timeline(directory: str, begin: Micros | None, end: Micros, live: Iterable[KnownDirector] = ()) -> Timeline:
+def read_timeline(
+    directory: str, begin: Micros | None, end: Micros, live: Iterable[KnownDirector] = (), *, public: bool = False
+) -> Timeline:
     """The timeline from the events in a directory. Raises ControlError.
 
     `begin`: None for the last day, or for a longer time if nothing has changed in it, but not before the first event.
     `live`: what the running daemon has received. The file can lack the latest events, unless a stop has saved them.
+    `public`: with only the causes that the status page may show.
     """
     found = {HERE: list(filter(None, map(read_event, own_changes(directory))))}
     last = found[HERE][-1:]
@@ -116,6 +119,8 @@ def read_timeline(directory: str, begin: Micros | None, end: Micros, live: Itera
         complete_until = known_until - _PROPAGATION_DELAY  # later events may not have arrived
         if director.is_there and director.since < complete_until:
             heard[director.address] = complete_until
+    if public:
+        found = {director: list(map(public_event, history)) for director, history in found.items()}
     if begin is None:
         times = [event.at for history in found.values() for event in history if event.kind == Kind.STATE] or [end]
         begin = max(min(end - _DAY, max(times) - _DAY // 24), min(times) - SECOND)

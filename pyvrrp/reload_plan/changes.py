@@ -17,14 +17,14 @@ from pyvrrp.model.checkers import BY_CLASS, BfdCheck, Checker, FileCheck, MiscCh
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceKey, VirtualServer
 from pyvrrp.model.real_server import RealServer
-from pyvrrp.model.scripts import ScriptRules
+from pyvrrp.model.scripts import Command, ScriptRules
 from pyvrrp.model.tracked import TRACKER_KINDS, Tracked, Tracker
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.reload_plan.plan import Change, How, Kept, Setting, check_name
 from pyvrrp.reload_plan.risks import RiskFinder
 from pyvrrp.site.down_timer import DownTimer
 from pyvrrp.time_units import format_seconds
-from pyvrrp.url_passwords import hide_url_passwords
+from pyvrrp.url_passwords import hide_query, hide_url_passwords
 
 _KEYWORDS: Final = {
     **{field: keyword for keyword, field in FIELDS.items()},
@@ -279,7 +279,7 @@ def _settings(old: Any, new: Any, path: str = "") -> Iterator[Setting]:
             continue
         is_secret = field.name in secret_fields(old)
         texts = [None if value is None or is_secret else _text_of(field, value) for value in (before, after)]
-        if texts[0] == texts[1]:  # they differ in a key or password
+        if texts[0] == texts[1]:  # they differ in a key, a password or the arguments of a script
             texts = [None, None]
         yield Setting(keyword=_KEYWORDS.get(place, field.name), old=texts[0], new=texts[1])
 
@@ -299,7 +299,13 @@ def _is_group(value: Any) -> bool:
 
 
 def _text_of(field: Any, value: Any) -> str:
-    return value.hex(":") if field.name == "mac" and isinstance(value, bytes) else _text(value, str(field.type))
+    if field.name == "mac" and isinstance(value, bytes):
+        return value.hex(":")
+    if field.name == "path" and isinstance(value, str):
+        return hide_query(value)
+    if field.name == "process":
+        return str(Command(value))
+    return _text(value, str(field.type))
 
 
 def _text(value: Any, type_name: str = "") -> str:

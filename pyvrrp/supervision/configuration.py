@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from pyvrrp.config.expand import expand
 from pyvrrp.config.gc_pause import pause_gc
 from pyvrrp.config.interfaces import absent_interfaces, stops_keepalived
+from pyvrrp.config.language.secret_lines import mask_arguments
 from pyvrrp.config.load import load
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.config.scripts import script_problems
@@ -264,10 +265,12 @@ def _is_cut(new: Loaded, running: Loaded) -> bool:
 
 
 def format_problem(problem: ConfigProblem) -> str:
+    """One line for the log and the status, without the arguments of scripts. `pyvrrp check` has them."""
     span = problem.span
     place = f"{span.file}:{span.line}:{span.column}" if span.line else span.file
-    advice = f"; {problem.suggestion}" if problem.suggestion else ""
-    return f"{place}: {problem.severity.value}: {problem.message} ({problem.effect}){advice}"
+    texts = (problem.message, problem.effect, problem.suggestion or "")
+    message, effect, advice = (mask_arguments(text, span.statement) for text in texts)
+    return f"{place}: {problem.severity.value}: {message} ({effect}){advice and f'; {advice}'}"
 
 
 def log_lines(problems: Iterable[ConfigProblem]) -> list[tuple[Level, str]]:

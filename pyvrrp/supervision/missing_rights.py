@@ -74,7 +74,7 @@ def describe_own(config: Config) -> list[tuple[Level, str]]:
 def _hidden_processes(config: Config) -> Iterator[MissingRight]:
     """This is only for the log. `pyvrrp doctor` has a check of its own, which also reads the scripts."""
     trackers = [f"vrrp_track_process {tracked.name}" for tracked in config.track_processes]
-    searching = (tracked for tracked in config.vrrp_scripts if re.search(_SEARCH_COMMAND, str(tracked.script)))
+    searching = (tracked for tracked in config.vrrp_scripts if re.search(_SEARCH_COMMAND, tracked.script.line))
     trackers += [f"vrrp_script {tracked.name}" for tracked in searching]
     if not trackers:
         return

@@ -12,9 +12,10 @@ import re
 from functools import lru_cache
 from typing import Final
 
+from pyvrrp.config.language.commands import decode
 from pyvrrp.config.language.misspellings import similar
-from pyvrrp.config.language.schema import blocks_of, secret_words
-from pyvrrp.url_passwords import hide_url_passwords
+from pyvrrp.config.language.schema import blocks_of, schema, secret_words
+from pyvrrp.url_passwords import HIDDEN, hide_url_passwords
 
 _KEYWORD: Final = r"""(?:^\s*["'+>-]|(?<![^\s{}=]))([A-Za-z_][\w-]*+)(?:[=:]\s*|\s+|(?=["{]\S))"""
 _VALUE: Final = r'(?:[#!](?=\S)|\{\s+(?=[^\s}#!]))?(?:"[^"]*"?|[^{}#!"]|(?<!\s)[#!]|[{}]++(?=\S))*'
@@ -37,6 +38,8 @@ _AUTH_TYPES: Final = ("pass", "pas", "psk", "ah", "password", "none", "simple", 
 _BASE64_KEY: Final = r"(?<![^\s\"'{}=])[\w+/-]{32,}+=*+(?![^\s\"'{}])"
 _MIN_CASE_CHANGES: Final = 3
 """A random key has at least so many capitals or digits after a small letter. A path or a long name has fewer."""
+_QUOTATION: Final = r"there is no .*|(?<=: ).*: No such file|`.*`"
+"""The part of a message that can quote a command. With wrong quotes, arguments are read as a program or a user."""
 _LIKE_A_KEY: Final = r"(?<=\bhex:)\w{8,}|(?<![\w/.-])[A-Za-z0-9+]{32,}(?![\w/.-])"
 
 
@@ -59,6 +62,28 @@ def mask_message(message: str, statement: str) -> str:
     secret = rf"{start}(?:{choices})(?!\w)"
     message = re.sub(_LIKE_A_KEY, "***", message)
     return re.sub(r"`[^`]*`", lambda quoted: re.sub(secret, "***", quoted[0]), message)
+
+
+def mask_arguments(message: str, statement: str) -> str:
+    """Hide the arguments of a command and the query of a URL where a message quotes them, for the daemon's log."""
+    words = set(_arguments(statement))
+    if not words:
+        return message
+    choices = "|".join(map(re.escape, sorted(words, key=len, reverse=True)))
+    argument = rf"(?<![\w/.-])(?:{choices})(?![\w/.-])"
+    return re.sub(_QUOTATION, lambda quoted: re.sub(argument, HIDDEN, quoted[0]), message)
+
+
+def _arguments(statement: str) -> list[str]:
+    """The words after a program or in a query, as they are written and as they are decoded. Operators are left out."""
+    rest = ""
+    for keyword in re.finditer(r"\b[a-z_]+(?=\s)", statement):
+        if keyword[0] in ("process", "path") or any(
+            schema()[path][keyword[0]].is_command for path in blocks_of(keyword[0])
+        ):
+            rest = re.sub(r"""^[\s"']*[^\s=?]*.?""", "", statement[keyword.end() :])
+            break
+    return [word for word in re.findall(r"""[^\s"'`]+""", f"{rest} {decode(rest)}") if re.search(r"\w", word)]
 
 
 @lru_cache(8)

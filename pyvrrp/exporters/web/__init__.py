@@ -16,7 +16,7 @@ from pyvrrp.kernel.child import in_child
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.control import METRICS, OVERVIEW, ControlError
-from pyvrrp.observe.events import Event, last_events
+from pyvrrp.observe.events import Event, last_events, public_event
 from pyvrrp.observe.timeline import Timeline, read_timeline
 from pyvrrp.runtime.messages import Task
 from pyvrrp.runtime.options import Options
@@ -84,11 +84,11 @@ class WebProcess(Part):
             self._answering = None
 
     def _last_events(self) -> bytes:
-        """A line for each event."""
+        """A line for each event, with its public part."""
         try:
-            events = last_events(self._events_directory, _EVENTS)
+            events = map(public_event, last_events(self._events_directory, _EVENTS))
             now = time.time_ns() // 1000
-            timeline = read_timeline(self._events_directory, None, now, self._received_events())
+            timeline = read_timeline(self._events_directory, None, now, self._received_events(), public=True)
             return make_frame(b"", events, timeline)
         except (OSError, ControlError):  # there are none yet, or the disk has a problem, which is in the log
             return b""

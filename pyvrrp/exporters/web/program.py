@@ -26,6 +26,7 @@ from pyvrrp.core.notes import Level
 from pyvrrp.exporters.web import page
 from pyvrrp.exporters.web.http_server import Request, Response, Server, Text, error_response, open_listener
 from pyvrrp.exporters.web.page.page import status_page
+from pyvrrp.exporters.web.page.public import public_part
 from pyvrrp.exporters.web.prometheus import OPENMETRICS, PLAIN, Family, all_families, text_parts
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.model.endpoint import Endpoint
@@ -100,7 +101,7 @@ class View:
     @cached_property
     def page(self) -> Document:
         interval = max(_REFRESH_MIN_SECONDS, self._max_age)
-        page = status_page(self._status, self._events, round(interval, 1), self._timeline)
+        page = status_page(public_part(self._status), self._events, round(interval, 1), self._timeline)
         return Document(page, "text/html; charset=utf-8")
 
     @cached_property

@@ -23,6 +23,7 @@ from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, FailoverTestSnapshot
 from pyvrrp.observe.events import (
     Event,
+    is_public,
     last_lines,
     read_event,
 )
@@ -248,6 +249,7 @@ class EventWriter:
             causes=(*((note.why,) if note.why else ()), *chain),
             state=note.state,
             names=(*note.names, *names.get(note.subject, ())),
+            is_public=is_public(note) and (cause is None or cause.is_public),
         )
         self._latest[event.kind, event.subject] = at, event
         return event

@@ -462,7 +462,8 @@ def _has_direct_servers(case: Case, address: Address) -> bool:
 
 def role_checks(case: Case) -> set[str]:
     """The scripts that seem to ask a database whether it is the primary, so that they fail on each replica."""
-    return {script.name for script in case.config.vrrp_scripts if re.search(_ROLE, f"{script.name} {script.script}")}
+    scripts = case.config.vrrp_scripts
+    return {script.name for script in scripts if re.search(_ROLE, f"{script.name} {script.script.line}")}
 
 
 def missing_primaries(case: Case) -> Iterator[ConfigProblem]:

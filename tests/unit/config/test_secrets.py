@@ -21,7 +21,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.record.object_json import to_graph
 from pyvrrp.record.secrets import SecretMask
 from pyvrrp.reload_plan.changes import compare
-from pyvrrp.supervision.configuration import dump_values
+from pyvrrp.supervision.configuration import check_machine, dump_values, log_lines
 from pyvrrp.url_passwords import hide_url_passwords
 from tests.markers import MARKER, leaks, secret, secret_line, url
 from tests.unit.config.helpers.files import loaded, source
@@ -271,3 +271,47 @@ def test_a_password_without_its_keyword_is_hidden_although_it_resembles_a_keywor
     problems = loaded(PLACES["vrrp_instance"] % f"authentication {{\nauth_pass\n{password}\n}}").problems
     assert problems
     assert password not in repr(problems)
+
+
+@pytest.mark.parametrize(("path", "word"), [place for place in WITH_URLS if place[1] != "virtualhost"])
+def test_arguments_and_queries_are_only_in_the_configuration_and_its_dump(path: str, word: str) -> None:
+    line = f'{word} "/bin/curl -u a:%s"' if KEYWORDS[path, word].is_command else f"{word} /a?b=%s"
+    old, new = (around(path, word) % (line % secret(version)) for version in (1, 2))
+    found = outputs(old, new, around(path, word) % "")
+    assert leaks(found).keys() <= {"check", "config", "log of --dump-conf"}
+    assert compare(loaded(old).config, loaded(new).config)[0] != ()
+    assert recorded(loaded(old).config) != recorded(loaded(new).config)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "script /bin/check -p VALUE",
+        'script "/bin/check" -pVALUE',
+        'script "/bin/check -pVALUE | grep ok"',
+        "script \"/bin/check --password='a VALUE' && true\"",
+        'script "/bin/check -p VALUE$x > /dev/null"',
+        'script "/bin/check -p `VALUE`"',
+        'script "PASSWORD=VALUE /bin/check"',
+        "script \"'/bin/true -pVALUE'\"",
+        'script "/bin/true -pVALUE',
+        'scirpt "/bin/true -pVALUE"',
+        'script="/bin/true -pVALUE"',
+        "script \u201c/bin/true -pVALUE\u201d",
+        '}\nscript "/bin/true -pVALUE"',
+        '}\nvrrp_script b { script "/bin/true -pVALUE" }',
+        "}\nvrrp_instance V {\nnotify /bin/true -pVALUE",
+        "}\nvrrp_instance V {\nnotify /bin/true root VALUE",
+        '}\nvrrp_instance V {\nvirtual_ipaddress {\nnotify "/bin/true -pVALUE"\n}',
+    ],
+)
+def test_the_daemon_logs_no_argument_of_a_command_with_a_mistake(line: str) -> None:
+    text = (
+        PLACES["vrrp_instance"] % "track_script {\na\n}"
+        + "\nvrrp_script a {\n"
+        + line.replace("VALUE", MARKER)
+        + "\n}\n"
+    )
+    lines = [line for _, line in log_lines(check_machine(loaded(text)).problems)]
+    assert lines
+    assert leaks({"log": "\n".join(lines)}) == {}

@@ -135,7 +135,7 @@ def _content(
     if status.bfd is not None and status.bfd.problem is not None:
         found.append([Piece(f"BFD: {status.bfd.problem}", Style.BAD)])
     if found:
-        yield tag("section", *map(_note, found), class_="notes")
+        yield tag("section", *dict.fromkeys(map(_note, found)), class_="notes")
     for table in tables(status):
         if table.rows or table.rest:
             yield _section(table)

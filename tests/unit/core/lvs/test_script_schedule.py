@@ -52,7 +52,7 @@ def test_a_script_that_always_fails_is_logged_once() -> None:
         run(driver, None)
         said += driver.logs
     assert [text for text in said if text.startswith("Misc check")] == [
-        f"Misc check for [{NAME}] by [/bin/check a] failed (exited with status 1)."
+        f"Misc check for [{NAME}] by [/bin/check] failed (exited with status 1)."
     ]
 
 
@@ -62,10 +62,10 @@ def test_log_lines_of_failure_and_recovery() -> None:
     run(driver, None)
     assert driver.logs == []
     run(driver, None)
-    assert driver.logs[0] == f"Misc check for [{NAME}] by [/bin/check a] failed after 1 retry (exited with status 1)."
+    assert driver.logs[0] == f"Misc check for [{NAME}] by [/bin/check] failed after 1 retry (exited with status 1)."
     assert list(driver.weights) == ["10.0.0.2:80"]
     run(driver, 0)
-    assert driver.logs[0] == f"Misc check for [{NAME}] by [/bin/check a] succeeded."
+    assert driver.logs[0] == f"Misc check for [{NAME}] by [/bin/check] succeeded."
     assert "10.0.0.1:80" in driver.weights
 
 

@@ -362,3 +362,12 @@ def test_different_commands_are_never_merged() -> None:
 def test_a_few_events_are_never_merged() -> None:
     limit = EventLimit()
     assert all(limit.add(event(number), 5 * SECOND) for number in range(PER_SUBJECT.burst))
+
+
+def test_an_event_is_public_only_if_all_its_causes_are(tmp_path: Path) -> None:
+    server = Note(kind=Kind.SERVER, subject="192.0.2.21:80", text="DOWN", why="no answer from url(/token)")
+    quorum = Note(kind=Kind.QUORUM, subject="pool", text="has lost its quorum", after=((Kind.SERVER, server.subject),))
+    tracker = Note(kind=Kind.TRACKER, subject="db", text="script fails", why="exit status 1")
+    state = Note(kind=Kind.STATE, subject="web", text="MASTER to FAULT", after=((Kind.TRACKER, "db"),))
+    events = written(tmp_path, server, quorum, tracker, state)
+    assert [event.is_public for event in events] == [False, False, True, True]
