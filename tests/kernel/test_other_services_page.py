@@ -19,7 +19,8 @@ import pytest
 
 from tests.kernel.helpers import real_servers
 from tests.kernel.helpers.services_bed import DIRECTORS, DOCS, SERVERS, UNPACKED, ServicesBed, steps
-from tests.topology.helpers.machines import start_readme_pair, stop_second_director
+from tests.kernel.helpers.web_service_page import COPY
+from tests.topology.helpers.machines import replacing, start_readme_pair, stop_second_director
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 
@@ -148,11 +149,10 @@ def set_up(site: ServicesBed, recipe: Recipe) -> None:
     start_readme_pair(site.machines)
     stop_second_director(site.machines, (DOCS / "balance-a-web-service.md").read_text())
     (first_director, init), _ = steps(recipe.heading)
-    (_, web_init), prepare_servers, *later_steps = steps(recipe.setup, "balance-a-web-service.md")
+    _, prepare_servers, *later_steps = steps(recipe.setup, "balance-a-web-service.md")
     if recipe.setup == "Two networks":
         init = init.replace("--server 192.0.2.", "--server 10.0.0.").rstrip() + " --gateway 10.0.0.1/24\n"
-    (copy,) = re.findall("scp .*", web_init)
-    site.machines.play(first_director, init + copy)
+    site.machines.play(first_director, replacing(init) + COPY)
     site.machines.play(*prepare_servers)
     if recipe.upstream:
         site.start("client", recipe.upstream, "upstream")

@@ -133,6 +133,10 @@ def _copy_instructions(paths: Sequence[str], pair: Pair) -> list[str]:
         stop_others = "If the daemon already runs on several directors, stop it on all but this one"
     for path, ordinal in zip(other_paths, ordinals, strict=False):
         sentences.append(f"Copy {path} to {CONFIG_FILE} on the {ordinal} director.")
+    if sentences:  # cp and scp would overwrite the present file, and keep its mode
+        sentences.append(
+            "Keep the former file, and let only root read the new one: copy with `install -m 640 --backup=numbered`."
+        )
     if pair.key is not None:  # a director with the key ignores one without it
         sentences.append(f"{stop_others} now, to avoid a split brain.")
     return sentences

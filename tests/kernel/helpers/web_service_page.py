@@ -9,6 +9,8 @@ from pathlib import Path
 from tests.topology.helpers.machines import commands
 
 PAGE = (Path(__file__).parents[3] / "docs/balance-a-web-service.md").read_text()
+(COPY,) = re.findall(r"ssh root@.*\n.*<second.conf\n", PAGE)
+"""Later sections refer to this command."""
 ON = {
     "the first director": ["director1"],
     "each director": ["director1", "director2"],
@@ -45,4 +47,5 @@ def played(section: str) -> Iterator[tuple[Sequence[str], str]]:
             yield machines, re.sub(r"192\.0\.2\.2([12])\b", r"192.0.2.\1", block)
         return
     text = PAGE.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
-    yield from commands(text, ON)
+    for where, block in commands(text, ON):
+        yield where, block + COPY if "pyvrrp init" in block and COPY not in block else block

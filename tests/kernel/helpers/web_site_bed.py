@@ -14,7 +14,7 @@ from tests.kernel.helpers.guide_bed import GuideBed
 from tests.kernel.helpers.services_bed import UNPACKED
 from tests.kernel.helpers.web_servers import SITE, WebServer
 from tests.kernel.helpers.web_service_page import ADDRESSES, PAGE, played
-from tests.topology.helpers.machines import start_readme_pair, stop_second_director
+from tests.topology.helpers.machines import replacing, start_readme_pair, stop_second_director
 
 PORTS = (80, 443)
 
@@ -76,7 +76,7 @@ class WebSiteBed(GuideBed):
         self.until(lambda: len(self.working()) == len(self.servers) * len(PORTS), "the web servers have started")
         for where, block in played(self.setup):
             if where != ["client"]:
-                self.machines.play(where, block)
+                self.machines.play(where, replacing(block))
 
     def visit(self) -> set[str]:
         """Run the guide's `curl` twice, which reaches each port of each server. Returns the lines of all pages."""

@@ -31,6 +31,10 @@ for word; do
 done
 cp -p "$file" "$DIRECTORY/director2/${target:-${file##*/}}"
 """,
+    "ssh": """
+shift
+exec sh -c "$(printf '%s' "$*" | sed "s,/etc/keepalived,$DIRECTORY/director2,g")"
+""",
     "systemctl": """
 [ "$1" = enable ] && [ -e /run/keepalived.pid ] && exit
 [ "$1" = stop ] || exec "$BIN/pyvrrpd" "$LOG"  # it returns when the daemon runs
@@ -43,9 +47,18 @@ while [ -e /run/keepalived.pid ]; do sleep 0.05; done
 
 
 def commands(text: str, machines: Mapping[str, Sequence[str]]) -> Iterator[tuple[Sequence[str], str]]:
-    """The machines and the commands of each code block that follows a sentence such as "On each director, …:"."""
+    """The machines and the commands of each code block that follows a sentence such as "On each director, …:".
+
+    The block that copies the second file continues the one before it.
+    """
+    text = re.sub(r"```\n\n *Then copy the second file[^`]*```sh\n", "\n", text)
     for where, block in re.findall(r"\bOn ((?:(?!\n\n)[^:])*):\n\n *```sh\n(.*?)```", text, re.DOTALL):
         yield next(names for words, names in machines.items() if where.startswith(words)), block
+
+
+def replacing(block: str) -> str:
+    """The block with the option that the guides name for a machine that has a configuration."""
+    return block.replace("pyvrrp init ", "pyvrrp init --force ")
 
 
 class Machines:

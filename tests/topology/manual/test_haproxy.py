@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.topology.helpers.lab import URGENT
-from tests.topology.helpers.machines import Machines, commands, start_readme_pair
+from tests.topology.helpers.machines import Machines, commands, replacing, start_readme_pair
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
@@ -122,6 +122,7 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
 
     if service == "haproxy":  # with nginx, the machines are new
         start_readme_pair(machines)
+        steps = [(where, replacing(block)) for where, block in steps]
     for where, block in steps:
         machines.play(where, block)
         if "pyvrrp init" in block:  # on a busy machine, a worker can wait longer for the CPU than these files allow

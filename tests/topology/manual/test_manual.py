@@ -67,6 +67,20 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
     until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director accepts the signatures")
 
 
+@pytest.mark.parametrize("page", ["README.md", "docs/haproxy.md", "docs/balance-a-web-service.md"])
+def test_the_first_step_keeps_former_files_and_leaves_no_key_readable(
+    machines: Machines, tmp_path: Path, page: str
+) -> None:
+    _, block = next(step for step in commands((ROOT / page).read_text(), {"": [FIRST]}) if "pyvrrp init" in step[1])
+    machines.run(FIRST, "install -m 644 /dev/null /etc/keepalived/keepalived.conf")
+    machines.run(SECOND, "umask 022; echo years of work >/etc/keepalived/keepalived.conf")
+    machines.play([FIRST], block)
+    for name in (FIRST, SECOND):
+        assert "vrrp_instance" in (tmp_path / name / "keepalived.conf").read_text()
+        assert machines.run(name, "find /etc/keepalived -type f -perm -o=r") == ""
+    assert (tmp_path / SECOND / "keepalived.conf.~1~").read_text() == "years of work\n"
+
+
 def test_two_routers_that_already_run_the_file_of_readme(tmp_path: Path) -> None:
     page = (ROOT / "docs/internet-connection.md").read_text()
     init, start, *_ = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
@@ -78,10 +92,10 @@ def test_two_routers_that_already_run_the_file_of_readme(tmp_path: Path) -> None
         machines = Machines(tmp_path, addresses, stack)
         machines.play([FIRST, SECOND], "ip address flush dev eth1")
         start_readme_pair(machines, vip="192.168.1.1")
-        machines.play([FIRST], f"{init}\ncp second.conf {tmp_path}")
+        machines.play([FIRST], f"{init}\ncp -p router2.conf {tmp_path}")
         stop_second_director(machines, page)
         machines.play([FIRST], start)
-        machines.play([SECOND], start.replace("first.conf", f"{tmp_path}/second.conf"))
+        machines.play([SECOND], start.replace("router1.conf", f"{tmp_path}/router2.conf"))
         said = "This machine has 192.168.1.1; 192.168.1.3 would take over."  # only the new files tell the master that
         until(lambda: said in machines.run(FIRST, "pyvrrp show"), "both routers use the new files", within=60)
 
