@@ -22,9 +22,10 @@
 | the routes and rules of a director's drain | `drain_changes` |
 | **Packets** | |
 | advertisements and gratuitous ARP; their sockets | `packets`, `raw_sockets` |
+| how full the conntrack and neighbor tables are; advertisements despite that | `tables`, `bypass` |
 | BFD sockets | `bfd_sockets` |
 | socket filters; frames for probes; packet capture | `bpf`, `packet_socket`, `capture` |
-| whether one neighbor, such as a gateway, is reachable | `neighbor` |
+| whether one neighbor, such as a gateway, is reachable; pinning its entry | `neighbor` |
 | **Firewall and load balancing** | |
 | changing nftables; which devices the firewall's rules name | `nftables`, `ruleset` |
 | connection tracking | `conntrack` |
@@ -36,6 +37,7 @@
 | running our own functions and programs in a child, with a timeout | `child` |
 | listing and watching all processes of the machine; which are in containers | `processlist`, `process_namespaces` |
 | programs and their listening sockets; listing and resetting their TCP connections | `listeners`, `tcp_sockets` |
+| whether a full table stops the connection of a script | `blocked_scripts` |
 | checking a script before it runs; why it cannot run; its user | `scripts`, `file_access`, `obstacles`, `users` |
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
 | limiting the CPU time of repeated work; garbage collection | `throttle`, `garbage` |

@@ -64,7 +64,6 @@ def sending_error(error: OSError, operation: str) -> KernelError:
     """Create the error for a packet that was not sent. With an open socket, only a firewall can forbid it."""
     if error.errno == errno.EPERM:
         text = "a firewall of this machine drops it: pyvrrp doctor finds the rule"
-        text += ". If there is none, the conntrack table may be full: see dmesg"
         return KernelError(error.errno, operation, KernelFault.DENIED, text)
     return kernel_error(error.errno or 0, operation)
 

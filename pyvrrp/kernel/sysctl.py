@@ -13,6 +13,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import translated
 
 _ROOT: Final = Path("/proc/sys")
+_CONNTRACK: Final = "/proc/sys/net/netfilter/nf_conntrack"
 _READ_ONLY: Final = "/proc/sys is read-only, as in a container without --privileged: set it with sysctl on the host"
 
 
@@ -68,3 +69,20 @@ def has_read_only_sysctls(mounts: str) -> bool:
             modes.clear()
         modes[point] = mode
     return bool(modes) and modes[max(modes, key=len)] == "ro"
+
+
+def conntrack_size() -> tuple[int, int]:
+    """Return the number of entries in the conntrack table, and their limit. Both are 0 if there is no such table."""
+    try:
+        return _read_number(f"{_CONNTRACK}_count"), _read_number(f"{_CONNTRACK}_max")
+    except OSError:
+        return 0, 0
+
+
+def _read_number(path: str) -> int:
+    """The VRRP worker calls this regularly, and a file object would cost several times as much."""
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        return int(os.read(descriptor, 32))
+    finally:
+        os.close(descriptor)

@@ -18,18 +18,20 @@
 from __future__ import annotations
 
 from functools import lru_cache
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, IPv6Address
 from struct import Struct
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import WireError, WireReason
-from pyvrrp.net import IPPROTO_VRRP, VRRP_TOS, VRRP_TTL
+from pyvrrp.net import IPPROTO_VRRP, VRRP_TOS, VRRP_TTL, Address
 from pyvrrp.wire.checksum import checksum
 
 HEADER_LENGTH: Final = 20
 """Length in bytes, without options."""
+IPV6_HEADER_LENGTH: Final = 40
 
 _HEADER = Struct("!BBHHHBBH4s4s")
+_IPV6_HEADER = Struct("!IHBB16s16s")
 # The number of senders is small, but forged packets may have any source.
 _address = lru_cache(maxsize=1024)(IPv4Address)
 
@@ -60,6 +62,19 @@ def encode_ipv4_header(
     fields = (0x45, tos, HEADER_LENGTH + payload_length, identification, 0, ttl, protocol)
     addresses = (source.packed, destination.packed)
     return _HEADER.pack(*fields, checksum(_HEADER.pack(*fields, 0, *addresses)), *addresses)
+
+
+def encode_ipv6_header(source: IPv6Address, destination: IPv6Address, payload_length: int, hop_limit: int) -> bytes:
+    """Encode the header of an advertisement (RFC 8200 §3), for a packet socket."""
+    first = 6 << 28 | VRRP_TOS << 20
+    return _IPV6_HEADER.pack(first, payload_length, IPPROTO_VRRP, hop_limit, source.packed, destination.packed)
+
+
+def multicast_mac(group: Address) -> bytes:
+    """The Ethernet address of a multicast group (RFC 1112 §6.4, RFC 2464 §7)."""
+    if group.version == 6:
+        return b"\x33\x33" + group.packed[-4:]
+    return b"\x01\x00\x5e" + (int(group) & 0x7FFFFF).to_bytes(3)
 
 
 def decode_ipv4(data: bytes | memoryview) -> Ipv4Datagram:

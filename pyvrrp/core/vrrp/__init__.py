@@ -15,6 +15,7 @@
 | **Advertisements** | |
 | creating them; validating them | `advertiser`, `receiver` |
 | signatures; importing their code only if it is needed | `authenticators`, `needed_authenticator` |
+| which ones bypass the firewall while the conntrack table is full | `bypass` |
 | **What the kernel gets** | |
 | addresses, routes and rules; virtual MAC devices; nftables rules | `resources`, `vmacs`, `firewall` |
 | VIPs that look like the machine's own addresses; deciding which they are | `own_addresses`, `own_or_virtual` |

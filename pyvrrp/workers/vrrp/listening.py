@@ -6,7 +6,9 @@ Each packet wakes the worker. Only during a flood of packets, all sockets are re
 from __future__ import annotations
 
 import errno
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
 from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING, Final
 
@@ -16,18 +18,21 @@ from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.kernel.sysctl import conntrack_size
 from pyvrrp.kernel.system import raise_open_files
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import MIN_MTU
 from pyvrrp.model.vrrp import AuthType, State, VrrpInstance
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, VRRP_GROUP4, VRRP_GROUP6, Address
-from pyvrrp.time_units import MILLISECOND, Micros
+from pyvrrp.time_units import MILLISECOND, SECOND, Micros
 
 if TYPE_CHECKING:
     import asyncio
 
+    from pyvrrp.core.notes import Log
     from pyvrrp.core.vrrp.snapshot import Transition
+    from pyvrrp.kernel.bypass import Bypass
     from pyvrrp.kernel.packets import LinuxPackets, Received
     from pyvrrp.workers.worker import Worker
 
@@ -322,3 +327,98 @@ class Listening:
 
     def _schedule_read(self) -> None:
         self.next_read_at = monotonic() + _MIN_READ_INTERVAL
+
+
+_IDLE_POLL: Final = 4 * SECOND
+"""The interval of `TablePoll` while conntrack is not in use."""
+_NEIGHBOR_POLL: Final = 1500 * MILLISECOND
+"""Its longest interval with unicast peers, or while a table is full."""
+
+
+class TablePoll:
+    """Notices a full conntrack table or neighbor table before the master seems to be down. `kernel.bypass` handles it,
+    and is imported only if it may be needed.
+
+    Packets and timers wake the worker in each advertisement interval anyway. So `due` is reached only if they stop.
+    """
+
+    def __init__(
+        self,
+        packets: LinuxPackets,
+        devices: Mapping[str, InterfaceFacts],
+        known_directors: Callable[[], Collection[str]],
+        report: Callable[[list[Log]], None],
+    ) -> None:
+        self.due: Micros | None = None
+        """When `poll` must be called at the latest."""
+        self._packets = packets
+        self._devices = devices
+        self._known_directors = known_directors
+        self._report = report
+        self._bypass: Bypass | None = None
+        self._instances: Sequence[VrrpInstance] = ()
+        self._interval = _IDLE_POLL
+        self._peer_versions: set[int] = set()
+        """The IP versions of the unicast peers. If a neighbor table is full, they get no ARP reply."""
+        self._neighbors_at: Micros = 0
+        self._not_before: Micros = 0
+        packets.need_bypass = self._load
+
+    def configure(self, instances: Sequence[VrrpInstance]) -> None:
+        """Call this also if a device has changed."""
+        if self._bypass is not None:
+            self._bypass.configure(instances)
+        if instances is self._instances:
+            return
+        self._instances = instances
+        self._interval = min([_IDLE_POLL, *(instance.advert_int for instance in instances)])
+        self._peer_versions = {instance.family for instance in instances if instance.unicast_peer}
+        self._read(monotonic())  # the neighbor tables can wait until after the start
+        if self._peer_versions:
+            self.due = self._not_before
+
+    def poll(self) -> bool:
+        """Read the tables if it is time. Returns whether `due` has moved."""
+        if (now := monotonic()) < self._not_before:
+            return False
+        self._packets.unmute()
+        before = self.due
+        if self._bypass is None and self._peer_versions and now >= self._neighbors_at:
+            self._read_neighbors(now)
+        self._read(now)
+        return self.due != before
+
+    def stop(self) -> None:
+        self.configure(())
+        if self._bypass is not None:
+            self._bypass.close()
+
+    def _read_neighbors(self, now: Micros) -> None:
+        self._neighbors_at = now + _NEIGHBOR_POLL
+        with suppress(OSError):  # see `_load`
+            from pyvrrp.kernel.tables import read_neighbors
+
+            if any(table is not None and table.is_nearly_full for table in map(read_neighbors, self._peer_versions)):
+                self._load()
+
+    def _read(self, now: Micros) -> None:
+        entries, limit = conntrack_size()
+        if 0 < limit < 2 * entries:
+            self._load()
+        if self._bypass is not None:
+            self._bypass.update(now)
+        interval = self._interval if entries else _IDLE_POLL
+        needs_upkeep = bool(self._peer_versions) or (self._bypass is not None and self._bypass.is_active)
+        if needs_upkeep:
+            interval = min(interval, _NEIGHBOR_POLL)
+        self._not_before = now + interval // 2
+        self.due = now + interval * 5 // 4 if self._instances and (entries or needs_upkeep) else None
+
+    def _load(self) -> None:
+        if self._bypass is not None:
+            return
+        with suppress(OSError):  # without a free file descriptor, the next call tries again
+            from pyvrrp.kernel.bypass import Bypass
+
+            self._bypass = self._packets.add_bypass(partial(Bypass, self._devices, self._known_directors, self._report))
+            self._bypass.configure(self._instances)

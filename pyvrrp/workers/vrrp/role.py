@@ -13,7 +13,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.core.notes import Level
+from pyvrrp.core.notes import Level, Log
 from pyvrrp.core.vrrp.index import instances_by_key, known_directors, virtual_router
 from pyvrrp.core.vrrp.messages import (
     Action,
@@ -55,7 +55,7 @@ from pyvrrp.workers.vrrp.address_watch import AddressWatch
 from pyvrrp.workers.vrrp.known_devices import KnownDevices
 from pyvrrp.workers.vrrp.lifetimes import Lifetimes
 from pyvrrp.workers.vrrp.link_reader import LinkReader
-from pyvrrp.workers.vrrp.listening import Listening
+from pyvrrp.workers.vrrp.listening import Listening, TablePoll
 from pyvrrp.workers.vrrp.log_throttle import LogThrottle
 from pyvrrp.workers.vrrp.needed_parts import needs_trackers
 from pyvrrp.workers.vrrp.performer import Performer
@@ -110,6 +110,10 @@ class VrrpRole(Role[VrrpSnapshot]):
         self._timer = Timer()
         self._timer_set_to: Micros | None = None
         self._listening = Listening(self._packets, worker, self._received)
+        self._tables: TablePoll | None = None
+        """None with the fake kernel of tests."""
+        if packets is None:
+            self._tables = TablePoll(self._packets, self._devices.counted, self._known_directors, self._report)
         self._throttle = LogThrottle(worker.log)
         self._trackers: Trackers | None = None
         """Set if the configuration has trackers."""
@@ -299,6 +303,8 @@ class VrrpRole(Role[VrrpSnapshot]):
             self._lifetimes.make_permanent()
         else:
             self._handle_and_arm(StopRequested(monotonic()))
+        if self._tables is not None:
+            self._tables.stop()
         self._timer.arm(None)
         self._lifetimes.stop()
         if self._gateway_probes is not None:
@@ -355,7 +361,7 @@ class VrrpRole(Role[VrrpSnapshot]):
         """The snapshot without the instances, and those of the instances, which are taken one after another."""
         if self._listening.next_read_at is not None:
             self._read_packets()
-        known, failed = known_directors(self._router.machines), self._reports.failed_scripts
+        known, failed = self._known_directors(), self._reports.failed_scripts
         snapshot = replace(self._router.summary(), known_directors=known, failed_scripts=failed)
         snapshot = replace(snapshot, reload_repairs=self._performer.repairs.snapshot())
         if self._devices.vmacs is not None:
@@ -363,6 +369,13 @@ class VrrpRole(Role[VrrpSnapshot]):
         if self._trackers is not None:
             snapshot = replace(snapshot, trackers=self._trackers.snapshot())
         return snapshot, map(self._performer.with_sending, self._router.instances())
+
+    def _known_directors(self) -> tuple[str, ...]:
+        return known_directors(self._router.machines)
+
+    def _report(self, logs: list[Log]) -> None:
+        if logs:
+            self._reports.put(logs, self._worker.log)
 
     def send_garps(self, name: str) -> None:
         """Send one gratuitous ARP for each present address of the instance."""
@@ -415,6 +428,8 @@ class VrrpRole(Role[VrrpSnapshot]):
     def _read_packets(self) -> None:
         self._notice_stall()
         self._listening.read()
+        if self._tables is not None and self._tables.poll() and self._postponed is None:
+            self._timer_set_to = None  # setting the timer to a later time costs less than being woken
         self._arm()
 
     def _notice_stall(self) -> None:
@@ -523,6 +538,8 @@ class VrrpRole(Role[VrrpSnapshot]):
             self._handle_event(TimePassed(monotonic()))
             if is_new:
                 self._worker.report_lateness(now - due)
+        if self._tables is not None:
+            self._tables.poll()
         self._arm()
 
     def _arm(self) -> None:
@@ -534,6 +551,8 @@ class VrrpRole(Role[VrrpSnapshot]):
         if self._postponed is not None:
             return
         due = earliest(self._router.not_before, self._listening.next_read_at)
+        if self._tables is not None:
+            due = earliest(due, self._tables.due)
         if self._timer_set_to is None or (due is not None and due < self._timer_set_to):
             self._timer_set_to = due
             self._timer.arm(due)
@@ -591,6 +610,8 @@ class VrrpRole(Role[VrrpSnapshot]):
         self._update_devices()
         self._needs_clock = any(instance.auth_hmac is not None for instance in self._config.vrrp_instances)
         self._listening.open(self._config, self._devices.counted, keep=self._is_reloading)
+        if self._tables is not None:
+            self._tables.configure(self._config.vrrp_instances)
         failures = tuple(self._listening.failures.items())
         if failures != self._listening_problems:
             self._listening_problems = failures

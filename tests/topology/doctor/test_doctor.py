@@ -97,7 +97,6 @@ def test_our_own_firewall_drops_advertisements(lab: Lab) -> None:
     lab.until_master("d1")
     host.run("nft", "add table inet f; add chain inet f o { type filter hook output priority 0; policy drop; }")
     text = "cannot send an advertisement on eth0: a firewall of this machine drops it: pyvrrp doctor finds the rule"
-    text += ". If there is none, the conntrack table may be full: see dmesg"
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["warnings"] == [text], what="a warning")
     lab.until_logged("d1", f"(VI_1) {text}")
     sent = [lab.daemons["d1"].instance("VI_1")["stats"]["advert_sent"] for _ in range(2)]
