@@ -6,7 +6,7 @@ import os
 import socket
 from typing import Final
 
-from pyvrrp.checkers.connection import connect, connection_error
+from pyvrrp.checkers.connection import connect, connection_error, datagram_error
 from pyvrrp.checkers.outcome import CheckFailed, WrongAnswer
 from pyvrrp.model.checkers import DnsCheck
 from pyvrrp.wire.dns import RCODES, query, rcode
@@ -31,7 +31,7 @@ async def check(checker: DnsCheck) -> None:
         except TimeoutError as error:
             raise CheckFailed(f"{connection_error(error, options)} {_question(checker)}") from error
         except OSError as error:
-            raise connection_error(error, options) from error
+            raise datagram_error(error, options) from error
     if code:
         answer = RCODES[code] if code < len(RCODES) else f"error {code}"
         raise WrongAnswer(f"answered with {answer} {_question(checker)}")

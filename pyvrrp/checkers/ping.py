@@ -7,7 +7,7 @@ import socket
 from dataclasses import replace
 from typing import Final
 
-from pyvrrp.checkers.connection import connect, connection_error
+from pyvrrp.checkers.connection import connect, datagram_error
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.waiting import Socket
 from pyvrrp.model.checkers import ConnectOptions, PingCheck
@@ -37,7 +37,7 @@ async def check(checker: PingCheck) -> None:
                     return
             raise CheckFailed(f"sent {REPLIES_MAX} messages that do not answer the request")
         except OSError as error:
-            raise connection_error(error, options) from error
+            raise datagram_error(error, options) from error
 
 
 async def _connect(options: ConnectOptions, version: int) -> Socket:

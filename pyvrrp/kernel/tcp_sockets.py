@@ -13,16 +13,19 @@ from typing import Final, NamedTuple, TypeAlias
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.listeners import NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY
-from pyvrrp.kernel.netlink import Netlink, attribute
+from pyvrrp.kernel.netlink import Netlink, attribute, attributes
 from pyvrrp.net import Address
 from pyvrrp.wire.connections import Way
 
 _SOCK_DESTROY: Final = 21
 _LIST: Final = "list TCP sockets (kernel module tcp_diag)"
-_REQUEST: Final = Struct("=BB2xI48s")
-"""struct inet_diag_req_v2: family, protocol, states, and the id of a socket."""
+_REQUEST: Final = Struct("=BBBxI48s")
+"""struct inet_diag_req_v2: family, protocol, wanted attributes, states, and the id of a socket."""
 _ANSWER: Final = Struct("=BBxB48s16xI")
 """struct inet_diag_msg: family, state, unanswered retransmissions or probes, the id of the socket, and its inode."""
+_OWNER: Final = Struct("=64xII")
+"""The same struct: the user of the socket, and its inode."""
+_INFO, _WITH_INFO, _SYN_SENT = 2, 1 << 1, 2
 _ID: Final = Struct("!HH16s16s12x")
 """struct inet_diag_sockid: local and remote port, local and remote address."""
 _OPERATION: Final = Struct("=BBH")
@@ -55,6 +58,23 @@ class TcpSocket(NamedTuple):
     """False if the program has closed it, and the client has received all data."""
     is_abandoned: bool
     """No program has it, and the client does not answer. The kernel keeps such a socket for minutes."""
+
+
+class Connecting(NamedTuple):
+    """A socket that waits for the answer to its SYN."""
+
+    user: int
+    inode: int
+    info: bytes
+    """Its struct tcp_info."""
+
+
+def read_connecting() -> Iterator[Connecting]:
+    """Raises KernelError."""
+    for body in _dump((), 1 << _SYN_SENT, _WITH_INFO):
+        if (info := attributes(body, _OWNER.size).get(_INFO)) is not None:
+            user, inode = _OWNER.unpack_from(body)
+            yield Connecting(user, inode, info)
 
 
 def read_tcp_sockets(addresses: Collection[Address], *, with_closed: bool = False) -> list[TcpSocket]:
@@ -107,10 +127,10 @@ def _filter(addresses: Collection[Address]) -> bytes:
     return attribute(_BYTECODE, program)
 
 
-def _dump(addresses: Collection[Address], states: int = _OPEN_STATES) -> Iterator[bytes]:
+def _dump(addresses: Collection[Address], states: int = _OPEN_STATES, extensions: int = 0) -> Iterator[bytes]:
     with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
         for family in (socket.AF_INET, socket.AF_INET6):
-            request = _REQUEST.pack(family, socket.IPPROTO_TCP, states, b"") + _filter(addresses)
+            request = _REQUEST.pack(family, socket.IPPROTO_TCP, extensions, states, b"") + _filter(addresses)
             try:
                 for bodies in netlink.dump_in_parts(SOCK_DIAG_BY_FAMILY, request, _LIST):
                     yield from bodies
@@ -138,7 +158,7 @@ def check_reset() -> None:
 
 def destroy(ids: Sequence[SocketId]) -> None:
     """Like `reset`, for the ids of the sockets."""
-    messages = [(_SOCK_DESTROY, 0, _REQUEST.pack(family, socket.IPPROTO_TCP, 0, own)) for family, own in ids]
+    messages = [(_SOCK_DESTROY, 0, _REQUEST.pack(family, socket.IPPROTO_TCP, 0, 0, own)) for family, own in ids]
     with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
         for _, error in netlink.transact(messages, "reset TCP connections (kernel option CONFIG_INET_DIAG_DESTROY)"):
             if error.errno not in (errno.ENOENT, errno.ESTALE):  # it has ended meanwhile

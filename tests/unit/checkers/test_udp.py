@@ -16,7 +16,7 @@ import asyncio_dgram
 import pytest
 
 from pyvrrp.checkers import udp
-from pyvrrp.checkers.outcome import CheckFailed
+from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.time_units import MILLISECOND, SECOND
@@ -123,8 +123,8 @@ async def test_require_reply(reply: bytes, options: dict[str, Any], words: str |
             await udp.check(check)
 
 
-async def test_a_check_that_cannot_be_made_is_a_failure() -> None:
+async def test_a_check_that_cannot_be_made_is_no_verdict() -> None:
     check = checker(9)
     misbound = replace(check, connect=replace(check.connect, bindto=Endpoint(ip_address("192.0.2.1"), 0)))
-    with pytest.raises(CheckFailed, match=r"cannot bind to 192\.0\.2\.1:0"):
+    with pytest.raises(CannotCheck, match=r"cannot bind to 192\.0\.2\.1:0"):
         await udp.check(misbound)
