@@ -136,6 +136,11 @@ def daemon_families(status: Status | None) -> Iterator[Family]:
         if worker.lateness is not None:
             lateness.add_histogram(worker.lateness, own)
     yield lateness
+    tables = [(table, labels(table=table.name, sysctl=table.sysctl)) for table in status.kernel_tables]
+    entries = [(table.entries, own) for table, own in tables]
+    yield Family("pyvrrp_kernel_table_entries", "Entries in the conntrack table or a neighbor table", entries)
+    limits = [(table.limit, own) for table, own in tables]
+    yield Family("pyvrrp_kernel_table_limit", "The number of entries at which the kernel drops packets", limits)
 
 
 def bfd_families(bfd: BfdSnapshot) -> Iterator[Family]:

@@ -32,6 +32,7 @@ CHECKS: Final = {
         "unread": "doctor could not read a fact, usually because it does not run as root.",
     },
     "This machine": {
+        "full-table": "The conntrack table or a neighbor table is at least 80 % full.",
         "interface-missing": "An interface of the configuration does not exist.",
         "interface-down": "An interface is switched off.",
         "interface-link": "An interface has no link.",

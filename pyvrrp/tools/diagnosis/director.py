@@ -7,8 +7,9 @@ from dataclasses import replace
 from shlex import quote
 from typing import Final
 
+from pyvrrp.core.kernel_tables import CONNTRACK
 from pyvrrp.core.vrrp.own_addresses import left_addresses, removal
-from pyvrrp.errors import ConfigProblem
+from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
@@ -202,3 +203,15 @@ def neighbors(device: Device | None) -> Iterator[Address]:
         if held.version == 4 and held.network.num_addresses > 2:
             first = held.network.network_address + 1
             yield first if first != held.ip else first + 1
+
+
+def full_tables(case: Case) -> Iterator[ConfigProblem]:
+    """Finds a conntrack table or a neighbor table near its limit. It is a notice, because a failover still works."""
+    for table in case.host.kernel_tables:
+        if table.is_nearly_full:
+            limit = 4 * table.limit
+            settings = [(table.sysctl.replace(".", "/"), limit)]
+            if table.name != CONNTRACK:  # above gc_thresh2, each new neighbor evicts others
+                settings.append((settings[0][0].replace("gc_thresh3", "gc_thresh2"), limit // 2))
+            hint = "run this on each director, outside of containers and network namespaces"
+            yield finding("full-table", table.state, table.effect, set_sysctls(*settings), Severity.NOTICE, hint)

@@ -61,6 +61,7 @@ from pyvrrp.tools.diagnosis.compiler_format import UNLIMITED, paint, wrapped
 from pyvrrp.tools.diagnosis.database_logins import database_logins
 from pyvrrp.tools.diagnosis.director import (
     addresses,
+    full_tables,
     interfaces,
     left_behind,
     missing_interfaces,
@@ -573,6 +574,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     arp,
     judge_return_path,
     judge_answers,
+    full_tables,
     ipvs_buckets.hash_table,
     ipvs_buckets.connection_limit,
     load_balancing.announcements,

@@ -7,6 +7,7 @@ from dataclasses import field
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.core.kernel_tables import KernelTable
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.errors import Span
@@ -202,6 +203,7 @@ class Host:
     devices: Mapping[str, Device] = field(default_factory=dict)
     sysctls: Mapping[str, int] = field(default_factory=dict)
     """Sysctls by their path below /proc/sys."""
+    kernel_tables: tuple[KernelTable, ...] = ()
     routes: Mapping[Address, Route | None] = field(default_factory=dict)
     """The route to each address that the configuration names; None if there is none."""
     default_routes: frozenset[int] = frozenset({4, 6})

@@ -28,6 +28,7 @@ from pyvrrp.kernel.obstacles import is_script
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.kernel.processlist import process_ids, read_stat
 from pyvrrp.kernel.route_lookups import summarize_routes
+from pyvrrp.kernel.tables import read_tables
 from pyvrrp.observe.control import (
     OVERVIEW,
     ControlError,
@@ -123,6 +124,7 @@ def gather() -> Host:
         gateways=frozenset(version for version, found in routes.items() if found.has_gateway),
         advertised_defaults=frozenset(name for index, name in if_nameindex() if index in routes[6].advertised_devices),
         ipvs=os.path.exists("/proc/net/ip_vs"),
+        kernel_tables=read_tables(),
         ipvs_clients=cache(read_client_table),
         modules=LazyMapping(_module),
         firewall=read(FIREWALL, _firewall),

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from pyvrrp.core.kernel_tables import CONNTRACK, KernelTable
 from pyvrrp.core.notes import Histogram
 from pyvrrp.core.vrrp.snapshot import (
     DEVICE_FAULTS,
@@ -53,6 +54,7 @@ def complete_text() -> str:
     daemon = replace(WORST.daemon, workers=workers, reloads=(("complete", 2),), dropped=("192.0.2.11",))
     status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances), other_directors=())
     status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
+    status = replace(status, kernel_tables=(KernelTable(CONNTRACK, 100, 512),))
     return metrics_text(status, openmetrics=False).decode()
 
 
