@@ -7,6 +7,7 @@ is a `Verdict`. The sentences and their verdicts are those of `pyvrrp show`.
 from __future__ import annotations
 
 import sys
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Final
@@ -25,6 +26,8 @@ from pyvrrp.version import describe, own_commit
 
 DEFAULT_TIMEOUT_SECONDS: Final = 8.0
 """check_nrpe gives up after 10 s."""
+_PROBE_POLL_SECONDS: Final = 0.3
+"""The check waits for a probe that its first question has started, because the next check may be minutes away."""
 _MAX_TEXT_BYTES: Final = 700
 """Version 2 of NRPE transfers 1,023 bytes, and the performance data must fit too."""
 _ESCAPES: Final = {ord(character): f"\\x{ord(character):02x}" for character in "|<\\"}
@@ -47,6 +50,10 @@ def check(
             part = needed_part(name, json_output=False)
             found = find_daemon(path=socket, netns=netns, directory=directory, timeout=timeout, part=part)
             shown, sentences = _judge(found.status, name)
+            end = time.monotonic() + timeout / 2
+            while any(service.is_probing for service in shown.virtual_servers) and time.monotonic() < end:
+                time.sleep(_PROBE_POLL_SECONDS)
+                shown, sentences = _judge(read_status(found.path, timeout, part), name)
             if _needs_all_servers(shown, sentences):
                 shown, sentences = _judge(read_status(found.path, timeout), name)
     except DeadlineError:

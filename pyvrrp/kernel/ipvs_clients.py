@@ -5,12 +5,11 @@ With DR and TUN, IPVS sees only the packets of clients. A connection is half-ope
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import field
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
@@ -46,6 +45,15 @@ class _Group:
     """The client of each half-open connection, and the seconds until it expires."""
     latest: dict[str, int] = field(default_factory=dict)
     """For each other state: the seconds until its last connection expires."""
+
+
+class Handshake(NamedTuple):
+    """A half-open connection."""
+
+    client: str
+    """Its address, as the table spells it."""
+    virtual: Endpoint
+    real: Address
 
 
 class ClientTable:
@@ -102,7 +110,7 @@ class ClientTable:
         pairs: dict[tuple[Endpoint, Address], list[_Group]] = {}
         for group in self._groups.values() if self.is_complete else ():
             pairs.setdefault((group.virtual, group.real.address), []).append(group)
-        return {pair: count for pair, groups in pairs.items() if (count := self._waiting(groups))}
+        return {pair: count for pair, groups in pairs.items() if (count := len(self._waiting(groups)))}
 
     def unanswered_clients(self, real: Address) -> Iterator[tuple[Address, Endpoint]]:
         """Yield each client that waits for a real server, with the virtual server. Other clients may be served."""
@@ -111,12 +119,12 @@ class ClientTable:
             for client in sorted(waiting - self._own):
                 yield parse_endpoint(client, "0").address, group.virtual
 
-    def waiting_at(self, virtual: Endpoint) -> int:
-        """Count the clients that wait for a virtual server."""
+    def waiting_at(self, virtual: Endpoint) -> list[Handshake]:
+        """Return the clients that wait for a virtual server."""
         return self._waiting(self._by_virtual.get(virtual, ()))
 
-    def waiting_for(self, servers: Iterable[Endpoint]) -> int:
-        """Count the clients that wait for these real servers. Port 0 means any port.
+    def waiting_for(self, servers: Iterable[Endpoint]) -> list[Handshake]:
+        """Return the clients that wait for these real servers. Port 0 means any port.
 
         The table has no firewall marks, so only the real servers lead to the connections of a mark.
         """
@@ -152,25 +160,25 @@ class ClientTable:
             if protocol is Protocol.UDP or not self._waiting(self._by_virtual[virtual], ignored="CLOSE")
         }
 
-    def _waiting(self, groups: Collection[_Group], ignored: str = "") -> int:
-        """Count the half-open connections that are newer than the last packet of all complete ones.
+    def _waiting(self, groups: Collection[_Group], ignored: str = "") -> list[Handshake]:
+        """Return the half-open connections that are newer than the last packet of all complete ones.
 
         A complete one stays in the table for 15 minutes, so it shows only that clients were served until its last
         packet. The director itself is no client: it gets no answer through DR or TUN. Of several virtual ports, only
-        the one with the highest number counts.
+        the one with the most of them counts.
         """
         if not any(group.half_open for group in groups):
-            return 0
+            return []
         latest = (entry for group in groups for entry in group.latest.items())
         served = min((self._idle(state, expires) for state, expires in latest if state != ignored), default=None)
-        counts = Counter[Endpoint]()
+        by_port: dict[Endpoint, list[Handshake]] = {}
         for group in groups:
-            counts[group.virtual] += sum(
-                client not in self._own
+            by_port.setdefault(group.virtual, []).extend(
+                Handshake(client, group.virtual, group.real.address)
                 for client, expires in group.half_open
-                if served is None or _IN_FLIGHT < self._idle(HALF_OPEN, expires) < served
+                if client not in self._own and (served is None or _IN_FLIGHT < self._idle(HALF_OPEN, expires) < served)
             )
-        return max(counts.values())
+        return max(by_port.values(), key=len)
 
     def _idle(self, state: str, expires: int) -> int:
         """Return the seconds since the last packet of a connection; 0 if that is not known."""

@@ -19,10 +19,13 @@ from pyvrrp.observe.layout import Style
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.verdicts import Sentence, caution, outage_style, with_down_servers, worst_first
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import MINUTE
 
 SEE_DOCTOR: Final = " To find the cause, run: pyvrrp doctor"
 _SHOW: Final = "pyvrrp show"
 """Planned work is OK, but with this command `pyvrrp doctor` still does not call the director ready."""
+_SCAN_TIME: Final = 5 * MINUTE
+"""Unfinished handshakes cause a warning after this time."""
 
 
 class Clients:
@@ -80,6 +83,22 @@ def unanswered(status: Status, clients: Clients) -> Iterator[Sentence]:
     if partly:
         servers = listing((server for service in partly for server in service.silent_servers), short=True)
         yield Sentence(f"Clients of {_names(partly)} get no answer from {servers}.{SEE_DOCTOR}", Style.BAD)
+    yield from half_open(status, clients)
+
+
+def half_open(status: Status, clients: Clients) -> Iterator[Sentence]:
+    """A port scan ends by itself. Servers without a route back look the same, but that lasts."""
+    found = {
+        service.address: since
+        for service in status.virtual_servers
+        if (since := service.half_open_since) is not None and service.unanswered is None
+    }
+    if found := {address: since for address, since in found.items() if clients.arrive_at(address)}:
+        text = f"Some clients of {listing(found, short=True)} do not finish their handshakes"
+        if status.taken - min(found.values()) < _SCAN_TIME:
+            yield Sentence(f"{text}, as in a port scan.", Style.PLAIN)
+        else:
+            yield caution(f"{text}. The real servers answer this machine, but may lack a route to these clients.")
 
 
 def full_pools(status: Status, clients: Clients) -> Iterator[Sentence]:
@@ -170,7 +189,10 @@ def _quorums(lvs: LvsSnapshot, checked: Sequence[VirtualServerSnapshot], clients
 
     hidden, _ = hidden_failures(lvs)
     lost = [service for service in checked if not service.quorum_up]
-    if failing_open := [service for service in lost if service.failing_open]:
+    if silent := [service for service in lost if service.no_server_answers]:
+        text = f"No real server of {_names(silent)} answers at all; fail_open still sends clients to them."
+        yield about_quorum(text, clients.style(silent), silent)
+    if failing_open := [service for service in lost if service.failing_open and not service.no_server_answers]:
         text = f"All real servers of {_names(failing_open)} fail their checks; fail_open still sends clients to them."
         yield about_quorum(text, Style.WARN, failing_open)  # perhaps only the checks are broken
     if closed := [service for service in lost if not service.failing_open]:

@@ -10,15 +10,20 @@ import asyncio
 import socket
 import struct
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
+from ipaddress import ip_interface
 from typing import Final
 
 from pyvrrp.data_classes import frozen
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
+from pyvrrp.kernel.route_lookups import find_route
+from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Tunnel, TunnelChecksum, TunnelType
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Interface
 from pyvrrp.reachability.answers import ARP_LIMIT, Port, PortAnswer, Result
 from pyvrrp.reachability.direct import Direct
 from pyvrrp.reachability.turns import Turns
@@ -26,6 +31,8 @@ from pyvrrp.wire import neighbors
 from pyvrrp.wire.checksum import checksum
 from pyvrrp.wire.probes import Path
 
+IPIP: Final = Tunnel(type=TunnelType.IPIP)
+"""The tunnel of a server with TUN that names none."""
 BEGIN_SECONDS: Final = 5.0
 """No question begins later than this."""
 TIMEOUT_SECONDS: Final = 1.5
@@ -58,6 +65,39 @@ class Answers:
     ports: dict[Question, PortAnswer] = field(default_factory=dict)
     macs: dict[Address, list[bytes]] = field(default_factory=dict)
     """The MAC addresses of the servers with DR."""
+
+
+def choose_source(own: Iterable[Interface], server: Address, vip: Address, *, is_direct: bool) -> Address | None:
+    """Choose `Question.source` among the addresses of the device. `is_direct`: the server has DR."""
+    usable = (held for held in own if held.version == vip.version)
+    source = max(usable, key=lambda held: (server in held.network, not held.is_link_local), default=None)
+    return None if source is None or (source.is_link_local and not is_direct) else source.ip
+
+
+class Routes:
+    """Makes questions from the routes and addresses that this machine has now."""
+
+    def __init__(self, vips: Collection[Address]) -> None:
+        """Raises KernelError."""
+        with closing(Netlink(NETLINK_ROUTE)) as netlink:
+            self._addresses = dump_addresses(netlink)
+        self._vips = vips
+
+    def question(self, server: Address, vip: Address, port: Port, tunnel: Tunnel | None) -> Question | None:
+        """None if the server cannot be asked, for example because it is this machine."""
+        if not port.number or not port.has_request or any(held.address == server for held in self._addresses):
+            return None
+        try:
+            index, gateway = find_route(server)
+        except KernelError:
+            return None
+        on_device = (held for held in self._addresses if held.index == index and held.usable)
+        own = (ip_interface((held.address, held.prefix_length)) for held in on_device if held.address not in self._vips)
+        source = choose_source(own, server, vip, is_direct=tunnel is None)
+        if source is None or (tunnel is None and gateway is not None):
+            return None
+        device = socket.if_indextoname(index)
+        return Question(server=server, vip=vip, port=port, device=device, source=source, tunnel=tunnel)
 
 
 def ask(questions: Sequence[Question], limits: ArpLimits) -> Answers:

@@ -30,12 +30,14 @@ def director(
     return [{"series": series, "values": f"{value}x{minutes} stale"} for series, value in values.items()]
 
 
-def assert_alerts(folder: Path, series: list[dict[str, str]], expected: dict[str, str], at: str = "1h") -> None:
-    """`expected` has the name of the alert for each real server."""
+def assert_alerts(
+    folder: Path, series: list[dict[str, str]], expected: dict[str, str], at: str = "1h", label: str = "real_server"
+) -> None:
+    """`expected` has the name of the alert for each value of the label."""
     samples = [
-        {"labels": f'{{alertname="{alert}",real_server="{server}"}}', "value": 1} for server, alert in expected.items()
+        {"labels": f'{{alertname="{alert}",{label}="{value}"}}', "value": 1} for value, alert in expected.items()
     ]
-    firing = 'count by (alertname, real_server) (ALERTS{alertstate="firing"})'
+    firing = f'count by (alertname, {label}) (ALERTS{{alertstate="firing"}})'
     query = {"expr": firing, "eval_time": at, "exp_samples": samples}
     test = {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
     file = folder / "test.yml"
@@ -115,3 +117,26 @@ def test_only_a_drain_hides_a_server_that_is_down(lines: str, is_drained: bool, 
                 name, value = line.split()
                 series.append({"series": name, "values": f"{value}x60"})
         assert_alerts(tmp_path, series, {} if is_drained else {A: "RealServerDown"})
+
+
+@pytest.mark.parametrize(
+    ("values", "alert", "severity"),
+    [
+        ({"quorum_up": 0, "failing_open": 1}, "VirtualServerWithoutQuorum", "warning"),
+        ({"quorum_up": 0, "failing_open": 1, "no_server_answers": 0}, "VirtualServerWithoutQuorum", "warning"),
+        ({"quorum_up": 0, "failing_open": 1, "no_server_answers": 1}, "VirtualServerWithoutQuorum", "critical"),
+        (
+            {"quorum_up": 0, "failing_open": 1, "no_server_answers": 1, "standby": 1},
+            "VirtualServerWithoutQuorum",
+            "warning",
+        ),
+        ({"quorum_up": 1, "half_open": 1, "unanswered": 0}, "ClientsGetNoAnswer", "warning"),
+        ({"quorum_up": 1, "half_open": 0, "unanswered": 1}, "ClientsGetNoAnswer", "critical"),
+    ],
+)
+def test_only_a_known_outage_of_a_pool_pages(values: dict[str, int], alert: str, severity: str, tmp_path: Path) -> None:
+    labels = '{job="lb",instance="d1",protocol="UDP",virtual_server="192.0.2.10:53"}'
+    series = [
+        {"series": f"pyvrrp_virtual_server_{name}{labels}", "values": f"{value}x60"} for name, value in values.items()
+    ]
+    assert_alerts(tmp_path, series, {severity: alert}, label="severity")

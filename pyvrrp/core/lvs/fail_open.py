@@ -10,7 +10,9 @@ from dataclasses import field
 from enum import IntEnum
 from typing import Final
 
+from pyvrrp.core.lvs.check_schedule import CheckSchedule
 from pyvrrp.core.lvs.real_server import RealServerState
+from pyvrrp.core.lvs.tracked_checks import TrackedBfdCheck
 from pyvrrp.core.notes import Kind, Level, Log, Note
 from pyvrrp.data_classes import mutable
 from pyvrrp.model.endpoint import Endpoint
@@ -33,6 +35,10 @@ class Rank(IntEnum):
 _USABLE: Final = (Rank.ANSWERS, Rank.ANSWERS_SOME, Rank.SILENT)
 
 
+def _answers(checker: CheckSchedule) -> bool:
+    return checker.up or checker.wrong_answer or checker.last_error is None
+
+
 def _rank(server: RealServerState) -> Rank:
     if server.alive:
         return Rank.UP
@@ -42,7 +48,7 @@ def _rank(server: RealServerState) -> Rank:
         return Rank.UNCHECKED
     if not server.shown_weight:
         return Rank.UNUSABLE
-    answers = [checker.up or checker.wrong_answer or checker.last_error is None for checker in checked]
+    answers = [_answers(checker) for checker in checked]
     if tracked_fails or not any(answers):
         return Rank.SILENT
     return Rank.ANSWERS if all(answers) else Rank.ANSWERS_SOME
@@ -66,6 +72,22 @@ class FailOpen:
 
     def uses(self, endpoint: Endpoint) -> bool:
         return self.used is not None and self.ranks.get(endpoint) is self.used
+
+    def silent_checks(self, servers: Iterable[RealServerState]) -> frozenset[str]:
+        """How the checks of the servers in use fail, if none of them gets an answer. Otherwise the result is empty."""
+        if self.used is not Rank.SILENT:
+            return frozenset()
+        errors: set[str] = set()
+        for server in servers:
+            if not self.uses(server.endpoint):
+                continue
+            checked = [checker for checker in server.checkers if checker.checked]
+            sessions = [tracked.session_up for tracked in server.tracked_checks if isinstance(tracked, TrackedBfdCheck)]
+            if any(map(_answers, checked)) or any(sessions) or not (checked or sessions):  # a file asks no server
+                return frozenset()
+            errors.update(checker.last_error or "" for checker in checked)
+            errors.update("BFD" for _ in sessions)
+        return frozenset(errors)
 
     def reset(self, servers: Iterable[RealServerState]) -> None:
         """Rank all servers."""

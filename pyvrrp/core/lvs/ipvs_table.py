@@ -214,6 +214,12 @@ class ServiceState:
     """Since when clients get no answer; None if they do, or if nobody knows it."""
     silent_servers: tuple[Endpoint, ...] = ()
     """The destinations behind NAT that get TCP connections and send nothing back."""
+    half_open_since: Instant | None = None
+    """Since when a few handshakes stay unfinished, although no probe of the destinations has failed."""
+    no_server_answers: bool = False
+    """It fails open, and neither the health checks nor its clients get an answer."""
+    is_probing: bool = False
+    """The worker still finds out whether the destinations answer."""
 
 
 class DestinationState(NamedTuple):

@@ -6,7 +6,7 @@ the services should have. Other virtual servers may use the same services.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -23,6 +23,7 @@ from pyvrrp.core.lvs.ipvs_table import (
 from pyvrrp.core.lvs.real_server import server_snapshot
 from pyvrrp.core.lvs.snapshot import PoolMetrics, RealServerSnapshot, VirtualServerSnapshot, column
 from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.time_units import Instant
 
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.virtual_server import VirtualServerState
@@ -60,9 +61,10 @@ def take_summary(
         traffic=total(state.traffic for state, _ in states.values()) if states else None,
         services=group_service_names(virtual.config.group, virtual.services),
         drift=tuple(drift_of(virtual.services, states, wanted)) if table_read else (),
-        unanswered=min(
-            (state.unanswered for state, _ in states.values() if state.unanswered is not None), default=None
-        ),
+        unanswered=_earliest(state.unanswered for state, _ in states.values()),
+        half_open_since=_earliest(state.half_open_since for state, _ in states.values()),
+        no_server_answers=_no_server_answers(virtual, states),
+        is_probing=any(state.is_probing for state, _ in states.values()),
         silent_servers=_silent_servers(states),
         real_servers=real_servers,
     )
@@ -128,9 +130,19 @@ def pool_metrics(virtual: VirtualServerState, kernel: Dump | None, wanted: Table
         out_bytes=column(out_bytes),
         check_duration=column([server.check_duration for server in servers]),
         unanswered=int(any(service_state.unanswered is not None for service_state, _ in states.values())),
+        half_open=int(any(service_state.half_open_since is not None for service_state, _ in states.values())),
+        no_server_answers=int(_no_server_answers(virtual, states)),
         at_uthreshold=int(has_full_service(states)),
         silent_servers=_silent_servers(states),
     )
+
+
+def _earliest(times: Iterable[Instant | None]) -> Instant | None:
+    return min((time for time in times if time is not None), default=None)
+
+
+def _no_server_answers(virtual: VirtualServerState, states: Dump) -> bool:
+    return virtual.fail_open.is_active and any(state.no_server_answers for state, _ in states.values())
 
 
 def _silent_servers(states: Dump) -> tuple[str, ...]:

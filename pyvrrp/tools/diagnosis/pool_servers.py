@@ -14,7 +14,7 @@ from pyvrrp.data_classes import mutable
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.model.real_server import Forwarding, RealServer, Tunnel, TunnelType
+from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import Address, Interface
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.selection import find_daemon
@@ -30,7 +30,6 @@ from pyvrrp.tools.diagnosis.frontends import Frontend, all_frontends
 from pyvrrp.tools.diagnosis.pool_traffic import client_table
 
 CHECK: Final = "real-server-answers"
-_IPIP: Final = Tunnel(type=TunnelType.IPIP)
 _MAX_QUESTIONS: Final = 20_000
 """A group of addresses multiplies the servers of a pool. There is no time for more questions."""
 _FAULTS: Final = {
@@ -142,12 +141,11 @@ def _question(
     route = case.host.routes.get(server)
     if route is None or (is_direct and route.gateway is not None):
         return None
-    own = (held for held in sources.get(route.device, ()) if held.version == vip.version)
-    source = max(own, key=lambda held: (server in held.network, not held.is_link_local), default=None)
-    if source is None or (source.is_link_local and not is_direct):
+    source = real_servers.choose_source(sources.get(route.device, ()), server, vip, is_direct=is_direct)
+    if source is None:
         return None
-    tunnel = None if is_direct else real.tunnel or _IPIP
-    return Question(server=server, vip=vip, port=port, device=route.device, source=source.ip, tunnel=tunnel)
+    tunnel = None if is_direct else real.tunnel or real_servers.IPIP
+    return Question(server=server, vip=vip, port=port, device=route.device, source=source, tunnel=tunnel)
 
 
 def judge(case: Case, answers: Answers) -> Survey:

@@ -70,8 +70,9 @@ from pyvrrp.runtime.role import Role
 from pyvrrp.time_units import MILLISECOND, SECOND, Micros, seconds
 from pyvrrp.workers.checkers.ipvs_record import IpvsRecord
 from pyvrrp.workers.checkers.notes import notes_of
+from pyvrrp.workers.checkers.server_probes import ServerProbes
 from pyvrrp.workers.checkers.status import ReadCounters, pieces, pool_health
-from pyvrrp.workers.checkers.unanswered_clients import UnansweredClients
+from pyvrrp.workers.checkers.unanswered_clients import Judge, UnansweredClients
 
 if TYPE_CHECKING:
     from pyvrrp.trackers.files import TrackedFiles
@@ -81,6 +82,7 @@ if TYPE_CHECKING:
     from pyvrrp.workers.checkers.local_addresses import LocalAddresses
     from pyvrrp.workers.checkers.notifications import LvsNotifications
     from pyvrrp.workers.checkers.packet_marks import PacketMarks
+    from pyvrrp.workers.checkers.silent_pools import SilentPools
     from pyvrrp.workers.sync_device import SyncDeviceWatch
     from pyvrrp.workers.worker import Worker
 
@@ -118,7 +120,10 @@ class CheckersRole(Role[LvsSnapshot]):
             max(1, raise_open_files(MAX_CHECK_DESCRIPTORS) - RESERVED),
             partial(worker.start_command, mortal=True),
         )
-        self._unanswered = UnansweredClients(self._uses_nat)
+        self._probes = ServerProbes(worker.log)
+        self._unanswered = UnansweredClients(self._uses_nat, self._probes.read)
+        self._silent_pools: SilentPools | None = None
+        """Only with `fail_open`."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due: Micros | None = None
         """When the timer expires."""
@@ -168,7 +173,7 @@ class CheckersRole(Role[LvsSnapshot]):
     def reload(self, config: Config) -> None:
         self._prepare(config)
         before = self._balancer.summary()
-        self._unanswered = UnansweredClients(self._uses_nat)
+        self._unanswered = UnansweredClients(self._uses_nat, self._probes.read)
         self._process(Reconfigured(monotonic(), config, self._read_tracked_files(config), self._can_mark(config)))
         self._keep_record()
         self._watch_addresses(config)
@@ -189,6 +194,7 @@ class CheckersRole(Role[LvsSnapshot]):
     def _prepare(self, config: Config) -> None:
         self._configure_notifications(config)
         self._watch_forwarding(config)
+        self._watch_answers(config)
         checkers = (
             checker
             for virtual in config.virtual_servers
@@ -343,6 +349,20 @@ class CheckersRole(Role[LvsSnapshot]):
             except KernelError as error:
                 self._worker.log(Level.WARNING, f"track_virtual_servers cannot watch IP forwarding: {error}")
 
+    def _watch_answers(self, config: Config) -> None:
+        """Prepare what confirms the alarms about pools. IPVS for a test has no real network."""
+        if self._ipvs_is_given:
+            return
+        self._probes.configure(config, self._ipvs_namespace)
+        if self._silent_pools is None and any(virtual.fail_open for virtual in config.virtual_servers):
+            from pyvrrp.workers.checkers.silent_pools import SilentPools
+
+            self._silent_pools = SilentPools(
+                self._balancer.virtual_servers, self._probes.read, self._worker.log, self._ipvs_namespace
+            )
+        if self._silent_pools is not None:
+            self._silent_pools.review_soon()
+
     def _configure_notifications(self, config: Config) -> None:
         """Apply the scripts, FIFOs and mail settings. Without any, their modules are not loaded."""
         if self._notifications is None and has_notifications(config):
@@ -354,7 +374,7 @@ class CheckersRole(Role[LvsSnapshot]):
 
     def snapshot_pieces(self, *, full: bool) -> Iterator[str]:
         forwarding = self._disabled_forwarding() if full else ()
-        read, judge = self._counters(able=full), self._unanswered.for_status()
+        read, judge = self._counters(able=full), self._judge()
         return pieces(self._balancer, read, "", (), forwarding, self._failed_scripts, judge)
 
     def part_pieces(self, part: str) -> Iterator[str]:
@@ -362,8 +382,15 @@ class CheckersRole(Role[LvsSnapshot]):
         forwarding = self._disabled_forwarding()
         if part == POOL_HEALTH:
             return pool_health(self._balancer, self._unforwarded_pools() if forwarding else ())
-        read, judge = self._counters(able=True), self._unanswered.for_status()
+        read, judge = self._counters(able=True), self._judge()
         return pieces(self._balancer, read, part, self._unanswered.missing, forwarding, self._failed_scripts, judge)
+
+    def _judge(self) -> Judge:
+        """The function that adds the alarms to the counters of one status."""
+        judge, silent_pools = self._unanswered.for_status(), self._silent_pools
+        if silent_pools is None:
+            return judge
+        return lambda dump, at: (silent_pools.mark(judged, at) for judged in judge(dump, at))
 
     @property
     def _failed_scripts(self) -> tuple[FailedScript, ...]:
@@ -433,6 +460,8 @@ class CheckersRole(Role[LvsSnapshot]):
             self._report(report)
         for note in notes_of(reports):
             self._worker.happened(note)
+        if reports and self._silent_pools is not None:
+            self._silent_pools.review_soon()
 
     def _report(self, report: Log | ReportAction) -> None:
         if isinstance(report, Log):

@@ -5,29 +5,35 @@ IPVS counts both directions only with NAT. Over TCP, each client gets an answer 
 sees only whether clients have confirmed an answer. A firewall mark can also carry UDP that needs no answer, such as
 syslog, so only TCP clients that wait count there.
 
+A port scan leaves such handshakes too. So a few clients raise the alarm only if a probe does not show that the servers
+answer. The probe cannot show that they have a route back, so many clients raise it anyway.
+
 The counters decide whether a status needs the connection table. If that is too large, DR and TUN are not judged.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, TypeAlias
 
-from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump
+from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState
 from pyvrrp.data_classes import mutable
-from pyvrrp.kernel.ipvs_clients import ClientTable
+from pyvrrp.kernel.ipvs_clients import ClientTable, Handshake
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.time_units import MINUTE, SECOND, Instant, Micros
+from pyvrrp.workers.checkers.server_probes import Probe, Probed
 from pyvrrp.workers.checkers.silent_servers import SilentServers
 
 _PACKETS: Final = 4
 """Number of packets without an answer. The last ones of a connection may have none."""
 CONNECTIONS: Final = 3
 """Number of connections that nobody has answered. A single one may be a moment old."""
+_MANY_CLIENTS: Final = 10
+"""Number of different addresses that wait, from which no probe is needed."""
 _MAX_ROWS: Final = 10_000
 _MAX_SECONDS: Final = 0.5
 """The limits for the connection table. Health checks continue between its pages."""
@@ -58,14 +64,14 @@ class _Counters:
 class UnansweredClients:
     """Detects unanswered clients from the IPVS counters."""
 
-    def __init__(self, is_counted: Callable[[ServiceKey], bool]) -> None:
+    def __init__(self, is_counted: Callable[[ServiceKey], bool], probe: Probe = lambda *_: Probed()) -> None:
         """`is_counted`: whether all real servers of a service use NAT."""
-        self._is_counted = is_counted
+        self._is_counted, self._probe = is_counted, probe
         self._seen: dict[ServiceKey, _Counters] = {}
         self._table, self._table_expires = ClientTable(), 0
         self._silent_servers = SilentServers()
         self.missing: dict[ServiceKey, Instant] = {}
-        """The services without answers, and since when. A status must still confirm a firewall mark with NAT."""
+        """The services without answers, and since when. A status must still confirm DR, TUN and firewall marks."""
 
     def observe(self, key: ServiceKey, received: int, sent: int, at: Instant) -> None:
         """Compare the numbers of packets of a service with earlier ones."""
@@ -118,16 +124,34 @@ class UnansweredClients:
         marked = {}
         for key, (state, destinations) in dump.items():
             if self._is_direct(key):
-                if destinations and self._count_waiting(key, destinations, table) >= CONNECTIONS:
-                    self.missing.setdefault(key, at)
+                if len(waiting := self._waiting(key, destinations, table)) >= CONNECTIONS:
+                    since = self.missing.setdefault(key, at)
+                    marked[key] = self._confirm(state, destinations, waiting, since, at), destinations
                 else:
                     self.missing.pop(key, None)
             # The counters show that no client is served, so a part of the table is enough here.
-            elif key.fwmark and key in self.missing and not table.waiting_for(destinations):
-                continue
-            if key in self.missing:
+            elif key in self.missing and (not key.fwmark or table.waiting_for(destinations)):
                 marked[key] = replace(state, unanswered=self.missing[key]), destinations
         return {**dump, **marked} if marked else dump
+
+    def _confirm(
+        self,
+        state: ServiceState,
+        destinations: Mapping[Endpoint, DestinationState],
+        waiting: Sequence[Handshake],
+        since: Instant,
+        at: Instant,
+    ) -> ServiceState:
+        """Decide whether the unfinished handshakes of a service with DR or TUN show an outage."""
+        if len({handshake.client for handshake in waiting}) >= _MANY_CLIENTS:
+            return replace(state, unanswered=since)
+        suspects = {handshake.real for handshake in waiting}
+        servers = [server.destination for server in destinations.values()]
+        servers.sort(key=lambda server: server.endpoint.address not in suspects)
+        probed = self._probe(Protocol.TCP, waiting[0].virtual, servers, at)
+        if probed.failing or not (probed.answering or probed.is_running):
+            return replace(state, unanswered=since, is_probing=probed.is_running)
+        return replace(state, half_open_since=since, is_probing=probed.is_running)
 
     def _is_direct(self, key: ServiceKey) -> bool:
         """Whether the service has TCP clients whose answers bypass IPVS."""
@@ -140,10 +164,10 @@ class UnansweredClients:
         entries = sum(server.active_connections + server.inactive_connections for server in destinations.values())
         return CONNECTIONS <= entries <= _MAX_ROWS
 
-    def _count_waiting(
+    def _waiting(
         self, key: ServiceKey, destinations: Mapping[Endpoint, DestinationState], table: ClientTable
-    ) -> int:
-        """Count the clients that get no answer through DR or TUN. The result is 0 if that cannot be judged."""
+    ) -> list[Handshake]:
+        """Return the clients that get no answer through DR or TUN. The result is empty if that cannot be judged."""
         if not table.is_complete or not self._needs_table(key, destinations):
-            return 0
+            return []
         return table.waiting_for(destinations) if key.endpoint is None else table.waiting_at(key.endpoint)

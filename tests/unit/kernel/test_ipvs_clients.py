@@ -51,7 +51,7 @@ def test_waiting_clients(
     monkeypatch.setattr(ipvs_clients, "_own_addresses", lambda: {first + DIRECTOR})
     virtual = Endpoint(first + 10, 80)
     assert ipvs_clients.read_client_table().half_open() == ({(virtual, first + 21): expected} if expected else {})
-    assert ipvs_clients.read_client_table().waiting_at(virtual) == expected
+    assert len(ipvs_clients.read_client_table().waiting_at(virtual)) == expected
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from unittest.mock import Mock
+
 import pytest
 
 from pyvrrp.core.lvs.ipvs_table import Destination, DestinationState, Service, ServiceState
@@ -9,9 +12,13 @@ from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding
-from pyvrrp.time_units import SECOND
+from pyvrrp.observe.summary_lvs import Clients, half_open
+from pyvrrp.observe.verdicts import Verdict
+from pyvrrp.time_units import MINUTE, SECOND
+from pyvrrp.workers.checkers.server_probes import Probed
 from pyvrrp.workers.checkers.unanswered_clients import UnansweredClients
 from tests.unit.kernel.helpers.connection_table import fake_connections
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 KEY = ServiceKey.of(Endpoint.parse("192.0.2.10:80"), Protocol.TCP)
 
@@ -61,6 +68,46 @@ def test_connections_that_nobody_answers_with_direct_routing(
     destinations = {server.endpoint: DestinationState(server, active, len(states) - active)}
     *_, found = UnansweredClients(lambda key: False).for_status()({KEY: (service, destinations)}, SECOND)
     assert (found[KEY][0].unanswered is not None) == is_missing
+
+
+@pytest.mark.parametrize("key", [KEY, ServiceKey(KEY.family, None, None, 7)], ids=["address", "mark"])
+@pytest.mark.parametrize(
+    ("clients", "probed", "is_alarm"),
+    [
+        pytest.param(1, Probed(answering=2), False, id="port scan"),
+        pytest.param(9, Probed(answering=2), False, id="several scanners"),
+        pytest.param(1, Probed(is_running=True), False, id="no result yet"),
+        pytest.param(1, Probed(answering=1, failing=1), True, id="a server lacks the VIP"),
+        pytest.param(1, Probed(failing=2, is_running=True), True, id="the last result counts"),
+        pytest.param(1, Probed(), True, id="no server can be asked"),
+        pytest.param(10, Probed(answering=2), True, id="no route back"),
+    ],
+)
+def test_a_probe_confirms_unfinished_handshakes(
+    key: ServiceKey, clients: int, probed: Probed, is_alarm: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    flow = ["9C40", "C000020A", "0050", "0A000002", "0050", "SYN_RECV", "9"]
+    fake_connections(monkeypatch, [["TCP", f"C63364{number % clients:02X}", *flow] for number in range(30)])
+    other, suspect = (
+        Destination(endpoint=Endpoint.parse(f"10.0.0.{number}:80"), forwarding=Forwarding.DR, weight=1)
+        for number in (1, 2)
+    )
+    destinations = {server.endpoint: DestinationState(server, 15) for server in (other, suspect)}
+    service, probe = ServiceState(service=Service(key=key, scheduler="rr"), traffic=Traffic()), Mock()
+    probe.return_value = probed
+    *_, found = UnansweredClients(lambda _: False, probe).for_status()({key: (service, destinations)}, SECOND)
+    state = found[key][0]
+    assert (state.unanswered, state.half_open_since) == ((SECOND, None) if is_alarm else (None, SECOND))
+    if clients < 10:
+        probe.assert_called_once_with(Protocol.TCP, KEY.endpoint, [suspect, other], SECOND)
+        assert state.is_probing == probed.is_running
+
+
+@pytest.mark.parametrize(("minutes", "verdict"), [(1, Verdict.OK), (6, Verdict.WARNING)])
+def test_unfinished_handshakes_cause_a_warning_if_they_last(minutes: int, verdict: Verdict) -> None:
+    service = replace(EXAMPLE_STATUS.virtual_servers[0], half_open_since=EXAMPLE_STATUS.taken - minutes * MINUTE)
+    status = replace(EXAMPLE_STATUS, vrrp=None, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(service,)))
+    assert [sentence.verdict for sentence in half_open(status, Clients(status))] == [verdict]
 
 
 @pytest.mark.parametrize("is_nat", [True, False])
