@@ -28,7 +28,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.new_program import replace_program
-from pyvrrp.cli.supported_daemon import daemon_to_change
+from pyvrrp.cli.supported_daemon import daemon_to_change, default_weight
 from pyvrrp.cli.unless_last import UNLESS_LAST, refused_drain
 from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
@@ -390,19 +390,23 @@ def drain(
     *,
     virtual_server: str | None = None,
     unless_last: bool = False,
+    force: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> DrainResult:
     """Send no new connections to a real server, until `undrain`. This does not wait for its connections to end.
 
     `server` is ``ADDRESS:PORT``, or an address for all ports. `virtual_server` limits the change to one virtual server.
-    With `unless_last`, it raises RefusedError and changes nothing if the server is the last one that serves in a pool.
+    It raises RefusedError and changes nothing if the server is the last one that serves in a pool, unless `force` is
+    true. With `unless_last`, it also refuses if the pool has a sorry server, or if the health of the others is unknown.
     With `share_drains`, this function and `undrain` reach all directors.
     `wait_for_drain` belongs to another kind of drain: that of `failover`.
     """
     arguments: dict[str, Any] = {"server": server, "from": virtual_server}
     if unless_last:
         arguments[UNLESS_LAST] = unless_last
+    if force:
+        arguments["force"] = force
     answer = _run("drain", arguments, socket, netns)
     if "refusal" in answer:
         raise refused_drain(answer["server"], answer["refusal"], None)
@@ -431,12 +435,17 @@ def add_server(
     server: str,
     *,
     virtual_server: str,
-    weight: int = 1,
+    weight: int | None = None,
     save: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> ServerResult:
-    """Add the real server ``ADDRESS:PORT`` to a virtual server. The next reload undoes that, unless `save` is true."""
+    """Add the real server ``ADDRESS:PORT`` to a virtual server. The default weight is that in the file, or 1.
+
+    Each change of a server lasts until the file changes the servers of its pool. `save` writes it into a file.
+    """
+    if weight is None:
+        weight = default_weight(_find_to_change(socket, netns, part=DAEMON))
     arguments = {"action": "add", "server": server, "virtual_server": virtual_server, "weight": weight, "save": save}
     return _read(ServerResult, _run("server", arguments, socket, netns))
 
@@ -449,7 +458,7 @@ def remove_server(
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> ServerResult:
-    """Remove a real server from one virtual server, or from all. The next reload undoes that, unless `save` is true."""
+    """Remove a real server from one virtual server, or from all."""
     arguments = {"action": "remove", "server": server, "virtual_server": virtual_server, "save": save}
     return _read(ServerResult, _run("server", arguments, socket, netns))
 
@@ -463,10 +472,7 @@ def set_weight(
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> ServerResult:
-    """Change the weight of a real server in one virtual server, or in all.
-
-    The next reload undoes that, unless `save` is true.
-    """
+    """Change the weight of a real server in one virtual server, or in all."""
     arguments = {"action": "weight", "server": server, "virtual_server": virtual_server, "weight": weight, "save": save}
     return _read(ServerResult, _run("server", arguments, socket, netns))
 

@@ -45,11 +45,14 @@ def drain(
     socket: str | None,
     netns: str | None,
     unless_last: bool = False,
+    force: bool = False,
 ) -> int:
     """Send no new connections to a real server, and wait until the present ones end. Returns the exit status."""
     if "" in (server, virtual_server):
         return WRONG_COMMAND_LINE  # `main` prints the cause
     arguments: dict[str, JSON] = {"server": server, "from": virtual_server}
+    if force:
+        arguments["force"] = True
     deadline = None
     if unless_last:
         deadline = time.monotonic() + seconds(wait or 0)
@@ -66,7 +69,8 @@ def drain(
         _print_confirmations(result["confirmations"])
     elif result.get("others"):
         only = f" --from {quote(virtual_server)}" if virtual_server else ""
-        say(f"Other directors are not affected. Run the same command there: pyvrrp drain {quote(name)}{only}")
+        command = f"pyvrrp drain {quote(name)}{only}{' --force' if force else ''}"
+        say(f"Other directors are not affected. Run the same command there: {command}")
     warn_of_lost_services(result["alone"])
     print_warnings(result.get("warnings", []))
     if result["persistence"]:

@@ -7,6 +7,8 @@ from shlex import quote
 from pyvrrp.cli.daemon_commands import call, prints_errors
 from pyvrrp.cli.drain import print_warnings, warn_of_lost_services
 from pyvrrp.cli.output import say
+from pyvrrp.cli.supported_daemon import daemon_to_change, default_weight
+from pyvrrp.observe.control import DAEMON
 
 _DONE = {"add": "added to", "remove": "removed from", "weight": "changed in"}
 
@@ -23,6 +25,8 @@ def change(
     netns: str | None,
 ) -> int:
     """`action`: add, remove or weight. Returns the exit status."""
+    if action == "add" and weight is None:
+        weight = default_weight(daemon_to_change(socket=socket, netns=netns, part=DAEMON))
     arguments = {
         "action": action,
         "server": server,
@@ -36,13 +40,12 @@ def change(
     names = ", ".join(map(str, result["virtual_servers"]))
     if save:
         kept = f"Saved in {result['file']}"
-    elif action == "add":  # to add it again with --save would be refused
-        again = f"pyvrrp server weight {quote(server)} {weight} --from {quote(virtual_server or '')} --save"
-        kept = f"A reload undoes it. To keep it: {again}"
-    elif action == "remove":
-        kept = "A reload undoes it. To keep it, delete the server from the configuration file, too"
+    elif result.get("differs"):
+        kept = "That lasts until the file changes the servers of the pool"
+    elif "differs" in result:
+        kept = "The pool has the servers of the file"
     else:
-        kept = "A reload undoes it; --save keeps it"
+        kept = "The running daemon forgets that at its next reload or restart"
     say(f"{server} {_DONE[action]} {names}. {kept}")
     if result.get("others"):
         say("Other directors are not affected. Run the same command there")

@@ -20,3 +20,8 @@ def daemon_to_change(
             " On the master, that causes a failover"
         )
     return daemon
+
+
+def default_weight(daemon: FoundDaemon) -> int | None:
+    """The weight for `server add`. With None, a removed server gets its weight from the file. 0.15.0 needs a number."""
+    return None if daemon.status.daemon.server_changes else 1

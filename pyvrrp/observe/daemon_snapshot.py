@@ -25,6 +25,26 @@ class WorkerSnapshot:
 
 
 @frozen(kw_only=True)
+class ServerChangeSnapshot:
+    server: str
+    """Address and port of the real server."""
+    virtual_server: str
+    """Its pool."""
+    weight: int | None
+    """Its weight; None if it is removed."""
+    file_weight: int | None
+    """Its weight in the file; None if it is added."""
+
+    def describe(self) -> str:
+        if self.weight is None:
+            return f"{self.server} is removed from {self.virtual_server} by pyvrrp server, but is in the file"
+        if self.file_weight is None:
+            return f"{self.server} is added to {self.virtual_server} by pyvrrp server, and is not in the file"
+        change = f"{self.server} has weight {self.weight} in {self.virtual_server} by pyvrrp server"
+        return f"{change}, but {self.file_weight} in the file"
+
+
+@frozen(kw_only=True)
 class DaemonSnapshot:
     pid: int
     """Process id of the supervisor."""
@@ -65,7 +85,9 @@ class DaemonSnapshot:
     problems: tuple[str, ...]
     """Problems of the configuration that are fatal or errors; one line each."""
     dropped: tuple[str, ...] = ()
-    """The VIPs and virtual servers that a reload with new errors has removed."""
+    """The virtual servers that a reload has removed because they have no real servers."""
+    server_changes: tuple[ServerChangeSnapshot, ...] = ()
+    """The changes of `pyvrrp server` that are not in the file."""
 
     @property
     def pids(self) -> list[int]:

@@ -19,7 +19,7 @@ from pyvrrp.observe.control import (
     DAEMON,
     status_line,
 )
-from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, WorkerSnapshot
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, ServerChangeSnapshot, WorkerSnapshot
 from pyvrrp.runtime.options import Options
 from pyvrrp.supervision.configuration import lasting_problems
 from pyvrrp.supervision.processes.succession import TOO_LARGE, Succession, ask
@@ -71,6 +71,7 @@ class StatusReader:
         self.unsaved: str | None = None
         self.dropped: Mapping[str, frozenset[str]] = {}
         """The last result of `dropped_after_reload`."""
+        self.server_changes: tuple[ServerChangeSnapshot, ...] = ()
         self._reloads = {"complete": 0, "incomplete": 0, "refused": 0}
         self._last_reload_result: str | None = None
         self._options = options
@@ -159,5 +160,6 @@ class StatusReader:
             python=sys.executable,
             python_version=f"{sys.version_info.major}.{sys.version_info.minor}",
             problems=tuple(lasting_problems(reading.problems)),
-            dropped=tuple(sorted(self.dropped)),
+            dropped=tuple(sorted(self.dropped)) if reading.problems else (),  # `reading` can be from before the reload
+            server_changes=self.server_changes,
         )

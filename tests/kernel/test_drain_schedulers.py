@@ -126,7 +126,7 @@ def test_sh_with_weights_moves_other_clients_too(bed: TrafficBed, capsys: pytest
     after = answers(bed)
     assert set(after) == {"rs2", "rs3"}
     assert moved(before, after) > {"rs1"}
-    bed.reload(conf("sh", weight=5))  # it undoes the command
+    assert change("weight", RS1, virtual_server=None, weight=5, save=False, socket=control(bed), netns=None) == 0
     assert answers(bed) == before
     assert not has_fallback(bed)
 

@@ -189,7 +189,7 @@ def assert_served(site: ServicesBed, recipe: Recipe, *servers: str) -> None:
 
 def start_lasting_client(site: ServicesBed, recipe: Recipe) -> None:
     """Connect it to the first server."""
-    site.machines.run("director1", f"pyvrrp drain {site.address('server2')}")
+    site.machines.run("director1", f"pyvrrp drain {site.address('server2')} --force")  # server1 may have just started
     site.forget_served()
     site.use_new_client_ports()
     site.start("client", f"{recipe.lasting_client} >>$SERVED")

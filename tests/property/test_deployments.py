@@ -48,7 +48,8 @@ class History:
         site, random = self.site, self._random
         director = random.choice(site.directors)
         for machine in machines:
-            status, said = await site.drain(director, machine, wait=WAIT_SECONDS, unless_last=self._unless_last)
+            options = {"unless_last": self._unless_last, "force": not self._unless_last}
+            status, said = await site.drain(director, machine, wait=WAIT_SECONDS, **options)
             if f"cannot drain {machine}" in said:
                 self.refused += 1
                 return False

@@ -94,12 +94,18 @@ def apply_changes(
     """The virtual servers with these changes. Raises ChangeError if one is not possible."""
     changed = list(virtual_servers)
     for change in changes:
-        place = next((at for at, virtual in enumerate(changed) if _applies_to(virtual.key, change)), None)
-        if place is None:
-            raise ChangeError(f"there is no virtual server {change.virtual_server}")
+        place = place_of(changed, change)
         virtual = changed[place]
         changed[place] = replace(virtual, real_servers=RealServers(_changed(virtual, change)))
     return tuple(changed)
+
+
+def place_of(virtual_servers: Iterable[VirtualServer], change: ServerChange) -> int:
+    """The index of the virtual server that the change is for. Raises ChangeError if there is none."""
+    for place, virtual in enumerate(virtual_servers):
+        if _applies_to(virtual.key, change):
+            return place
+    raise ChangeError(f"there is no virtual server {change.virtual_server}")
 
 
 def _applies_to(key: ServiceKey, change: ServerChange) -> bool:
@@ -116,15 +122,15 @@ def _changed(virtual: VirtualServer, change: ServerChange) -> tuple[RealServer, 
             raise ChangeError(f"{change.server} is the last real server of {virtual.key}, which needs one")
         return others
     if len(others) == len(servers):
-        return (*servers, _with_weight(_new_server(virtual, change.server), weight))
-    return tuple(_with_weight(server, weight) if server.endpoint == change.server else server for server in servers)
+        return (*servers, with_weight(new_server(virtual, change.server), weight))
+    return tuple(with_weight(server, weight) if server.endpoint == change.server else server for server in servers)
 
 
-def _with_weight(server: RealServer, weight: int) -> RealServer:
+def with_weight(server: RealServer, weight: int) -> RealServer:
     return replace(server, weight=weight, zeroed_by_command=weight == 0)
 
 
-def _new_server(virtual: VirtualServer, endpoint: Endpoint) -> RealServer:
+def new_server(virtual: VirtualServer, endpoint: Endpoint) -> RealServer:
     """A real server with the settings and checks of another one of the same virtual server."""
     for model in virtual.real_servers:
         checkers = [_for_server(checker, model.endpoint, endpoint) for checker in model.checkers]

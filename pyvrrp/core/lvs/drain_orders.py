@@ -7,7 +7,7 @@ With `share_drains`, each director keeps the last order for each real server, an
 agree, in whatever sequence and however often they have received them.
 
 After a start, orders do not wait for the first health checks, because a server in maintenance would
-get clients meanwhile.
+get clients meanwhile. But an order that has had to wait for another server waits until that one has passed its checks.
 """
 
 from __future__ import annotations
@@ -28,6 +28,8 @@ MAX_ORDERS: Final = 10_000
 """A director forgets older orders. Their drains stay in effect."""
 NOT_CONFIGURED: Final = "the configuration does not have this server"
 _UNKNOWN_HEALTH: Final = "the checkers worker does not answer, so the health of the other servers is unknown"
+_LAST: Final = "it is the last server of"
+NOT_PROVEN: Final = "no other server has passed its health checks yet"
 _STATE_WORDS: Final = {
     ServerState.DOWN: "is down",
     ServerState.DRAINED: "is drained",
@@ -83,6 +85,11 @@ class Pool:
     up: frozenset[str] | None
     """None while the checkers worker does not answer."""
     fail_open: bool = False
+    sorry_server: str | None = None
+    unproven: frozenset[str] = frozenset()
+    """The servers that count as up, although a check has no result yet, or is being retried."""
+    is_suspended: bool = False
+    """Whether `ha_suspend` has stopped its checks, so that their results may be old."""
 
     def members(self) -> Members:
         """Its servers without their drains. While their health is unknown, all count as up."""
@@ -94,12 +101,18 @@ class Protection(Enum):
     """Which server an order must leave in a pool. No pool is protected from a command that names all its servers."""
 
     NONE = auto()
-    """For a plain `drain` on this director: the operator may empty a pool."""
+    """For `drain --force` on this director: the operator may empty a pool."""
+    KNOWN_LAST = auto()
+    """For a plain `drain`: the last server that takes new connections, if that is certain, and no sorry server
+    replaces it."""
     LAST_SERVING = auto()
     """For `drain --unless-last`: the last server that takes new connections."""
     LAST_AVAILABLE = auto()
     """For other orders of other directors: also the last undrained server, even if it is down.
     Nobody waits for such an order, so the pool would stay empty when the server is up again."""
+    LAST_PROVEN = auto()
+    """For an order that has had to wait for another server: also the last one that has passed its checks.
+    After a start, a dead server counts as up until its first check."""
 
 
 class Outcome(NamedTuple):
@@ -115,6 +128,11 @@ def is_for_unknown_server(order: DrainOrder) -> bool:
     return order.lacks_server
 
 
+def _has_waited(order: DrainOrder) -> bool:
+    """Whether the order is pending because a pool needed its server."""
+    return order.refusal is not None and order.refusal.startswith((_LAST, NOT_PROVEN))
+
+
 def apply_pending(
     orders: Sequence[DrainOrder],
     drained: Mapping[str, list[str]],
@@ -124,7 +142,7 @@ def apply_pending(
     """Apply the pending orders, as far as their protection allows.
 
     `drained` has the drained servers, each with the pools to which that is limited.
-    `protections` is by the time of an order. The default is LAST_AVAILABLE.
+    `protections` is by the time of an order. The default is LAST_AVAILABLE, or LAST_PROVEN.
     """
     drains = Drains(drained, pools)
     decided = _decided_pools(orders, drains)
@@ -139,7 +157,8 @@ def apply_pending(
             applied[order.time, order.director].add(order.server)
     refusals: dict[DrainOrder, str] = {}
     for (time, director), command in commands.items():
-        protection = (protections or {}).get(time, Protection.LAST_AVAILABLE)
+        default = Protection.LAST_PROVEN if any(map(_has_waited, command)) else Protection.LAST_AVAILABLE
+        protection = (protections or {}).get(time, default)
         refusals |= drains.drain(command, protection, applied[time, director])
     results = []
     for order in orders:
@@ -196,14 +215,14 @@ class Drains:
     def is_drained(self, server: str, pool: Pool) -> bool:
         return self._members[pool].state_of(server) is ServerState.DRAINED
 
-    def why_last(self, servers: Collection[str], pools: Iterable[Pool]) -> str | None:
-        """Say why `--unless-last` must keep these servers in one of the pools. None: all can spare them."""
+    def why_last(self, servers: Collection[str], pools: Iterable[Pool], protection: Protection) -> str | None:
+        """Say why a command must keep these servers in one of the pools. None: all can spare them."""
         for pool in pools:
             leaving = {server for server in pool.servers if server in servers}
-            refusal = self._refusal(leaving, pool, Protection.LAST_SERVING)
+            refusal = self._refusal(leaving, pool, protection)
             if refusal is None:
                 continue
-            if pool.up is None:
+            if refusal == _UNKNOWN_HEALTH:
                 return refusal
             state_of = self._members[pool].state_of
             others = [f"{other} {_STATE_WORDS[state_of(other)]}" for other in pool.servers if other not in leaving]
@@ -217,12 +236,19 @@ class Drains:
             return None
         if leaving.isdisjoint(members.available):
             return None
-        if pool.up is None:
-            return _UNKNOWN_HEALTH
+        last = f"{_LAST} {pool.name} that takes new connections"
+        is_last_available = members.available <= leaving
         is_last_serving = bool(members.serving) and members.serving <= leaving
-        is_last_available = protection is Protection.LAST_AVAILABLE and members.available <= leaving
-        if is_last_serving or is_last_available:
-            return f"it is the last server of {pool.name} that takes new connections"
+        if protection is Protection.KNOWN_LAST:
+            has_substitute = pool.sorry_server is not None and pool.sorry_server not in leaving
+            is_last = is_last_available if pool.is_suspended else is_last_serving
+            return last if is_last and not has_substitute else None
+        if pool.up is None:
+            return NOT_PROVEN if protection is Protection.LAST_PROVEN else _UNKNOWN_HEALTH
+        if is_last_serving or (is_last_available and protection is not Protection.LAST_SERVING):
+            return last
+        if protection is Protection.LAST_PROVEN and not leaving.isdisjoint(members.serving):
+            return NOT_PROVEN if members.serving - leaving <= pool.unproven else None
         return None
 
     def drain(

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import StrEnum
+from typing import Final
 
 from pyvrrp.model.lvs import VirtualServer
+
+UNPROVEN: Final = "?"
+"""In the worker's report on health, this is before each server that is up without having passed all its checks."""
 
 
 class ServerState(StrEnum):

@@ -16,7 +16,7 @@ _EXCLUSIVE: Final = ("director", "end")
 """If one of these is true, the command takes no other argument."""
 _REQUIRED: Final = ("name", "server", "action", "token")
 """Each command that has one of these needs it."""
-_REQUIRED_BY_ACTION: Final = {"add": ("virtual_server", "weight"), "remove": (), "weight": ("weight",)}
+_REQUIRED_BY_ACTION: Final = {"add": ("virtual_server",), "remove": (), "weight": ("weight",)}
 """What the command `server` needs in addition."""
 
 
@@ -37,6 +37,8 @@ def check_arguments(command: str, arguments: Mapping[str, object]) -> None:
     for name in _REQUIRED:
         if name in types and name not in given:
             raise _refusal(f"{command} needs the argument {name}")
+    if "unless-last" in given and "force" in given:
+        raise _refusal(f"the argument force of {command} cannot be combined with unless-last")
     if command == "server":
         _check_action(str(given["action"]), given)
 

@@ -43,7 +43,7 @@ async def plan(running: RunningConfig, substitute: Files | None = None, *, previ
     before, messages = running.config, tuple(lasting_problems(loaded.problems))
     if reason is not None:
         return await _report(running, before, before, applied=False, problems=(reason,), messages=messages)
-    return await _report(running, before, running.with_overrides(loaded).config, applied=None, messages=messages)
+    return await _report(running, before, running.plan(loaded, is_previous=previous), applied=None, messages=messages)
 
 
 async def _report(

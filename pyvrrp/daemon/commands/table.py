@@ -94,7 +94,7 @@ def _command(
 
 @_command(
     "drain",
-    {"server": str, "from": str, "director": bool, "unless-last": bool},
+    {"server": str, "from": str, "director": bool, "unless-last": bool, "force": bool},
     is_event=lambda given: not given.get("unless-last"),  # a client repeats it each second while it is refused
 )
 async def _drain(daemon: Daemon, arguments: Arguments) -> JSON:
@@ -222,7 +222,6 @@ async def _restart(daemon: Daemon, arguments: Arguments) -> JSON:
 @_command(
     "server",
     {"action": str, "server": str, "virtual_server": str, "weight": int, "save": bool},
-    is_volatile=lambda given: given.get("save") is not True,
 )
 async def _server(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.extensions.real_servers import server_command as server

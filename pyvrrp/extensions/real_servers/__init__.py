@@ -7,7 +7,7 @@ new_servers          finds the virtual servers and the ports for `pyvrrp server 
 drains               reads and saves which of them are drained
 pools                reads the health of the pools, and says how one fares without a server
 orders               turns a command into orders, and puts them into effect
-unless_last          `drain --unless-last`, on a master and on a backup
+unless_last          keeps the last server of a pool from a `drain`, on a master and on a backup
 report               reports the clients and the checks of a server, for `--wait`
 marked_connections   counts the connections that IPVS does not count after a takeover
 shared_drains        shares the drains between directors (`share_drains`)

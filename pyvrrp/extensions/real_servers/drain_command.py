@@ -60,11 +60,17 @@ async def run(
             confirmations = await unless_last.drain(running, shared, server, virtual_name, begins)
         except NotNowError as error:
             return {"server": server, "refusal": str(error)}
-    else:
+    elif arguments.get("force"):
         subjects = dict.fromkeys(Subject(str(real.endpoint), virtual_name) for real in reals)
         outcome = decide(running, shared, subjects, drains=True)
         log_drains(running, outcome)
         confirmations = await save_and_share(running, shared, outcome)
+    else:
+        try:
+            confirmations = await unless_last.drain_unless_known(running, shared, server, virtual_name)
+        except NotNowError as error:
+            advice = "Repair or undrain another server first. To empty the pool on purpose, add --force"
+            raise BadRequestError(f"cannot drain {server}: {error}. Nothing was changed. {advice}") from error
     drained = list(find(running.config, server, virtual_name))
     found = [virtual for virtual, _ in drained]
     warnings = scheduler_warnings((virtual, real.endpoint, real.weight) for virtual, real in drained)

@@ -16,6 +16,10 @@ class NotNowError(Exception):
     """The server is not drained, but a later attempt may succeed. The message has the reason."""
 
 
+class SilentMasterError(NotNowError):
+    """The master of a pool has not said whether it can spare the server."""
+
+
 def saved(running: RunningConfig) -> dict[str, list[str]]:
     """The drained servers, and the virtual servers to which that is limited."""
     value = running.overrides.values.get("drain")

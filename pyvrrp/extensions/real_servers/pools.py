@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterable
 from dataclasses import field
 from typing import TYPE_CHECKING
 
-from pyvrrp.core.lvs.drain_orders import Drains, Pool
-from pyvrrp.core.lvs.serving import health_name, parse_health
+from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
+from pyvrrp.core.lvs.serving import UNPROVEN, health_name, parse_health
 from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.real_servers.drains import saved
 from pyvrrp.extensions.real_servers.lookup import find
@@ -33,6 +33,10 @@ class Health:
     up: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     weightless: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """The servers to which a check has given the weight 0."""
+    unproven: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """See `Pool.unproven`."""
+    suspended: frozenset[str] = frozenset()
+    """The pools whose checks `ha_suspend` has stopped, by their names in the log."""
     runs_checks: bool = True
 
     def pools(self, virtuals: Iterable[VirtualServer]) -> list[Pool]:
@@ -43,6 +47,7 @@ class Health:
         servers = {str(endpoint): real for endpoint, real in virtual.real_servers.places()}
         weighted = {server for server, real in servers.items() if real.weight or self._checks_set_weight(real)}
         up = self.up.get(name) if self.runs_checks else servers
+        is_suspended = str(virtual.key) in self.suspended
         return Pool(
             name=str(virtual.key),
             aliases=names_of(virtual),
@@ -50,6 +55,9 @@ class Health:
             weighted=frozenset(weighted).difference(self.weightless.get(name, ())),
             up=None if up is None else frozenset(up).intersection(servers),
             fail_open=virtual.fail_open,
+            sorry_server=None if virtual.sorry_server is None else str(virtual.sorry_server.endpoint),
+            unproven=frozenset(() if is_suspended else self.unproven.get(name, ())),
+            is_suspended=is_suspended,
         )
 
     def _checks_set_weight(self, real: RealServer) -> bool:
@@ -63,23 +71,33 @@ async def read_health(running: RunningConfig) -> Health:
     """Ask the checkers worker. A reload or another command can run meanwhile, so read everything else afterwards."""
     if not running.workers.runs_checks:
         return Health(runs_checks=False)
-    health = Health()
     text = await running.workers.read_snapshot("checkers", HEALTH)
-    rows = json.loads(text)["virtual_servers"] if text is not None else []
-    for name, addresses, results, *weightless in rows:  # a firewall mark has the same name for IPv4 and IPv6
+    if text is None:
+        return Health()
+    report = json.loads(text)
+    health = Health(suspended=frozenset(report.get("suspended", ())))
+    # A firewall mark has the same name for IPv4 and IPv6.
+    for name, addresses, results, *remarks in report["virtual_servers"]:
         health.up[name].update(server for server, is_up in parse_health(addresses, results).items() if is_up)
-        health.weightless[name].update(weightless)
+        for remark in remarks:
+            servers = health.unproven if remark.startswith(UNPROVEN) else health.weightless
+            servers[name].add(remark.removeprefix(UNPROVEN))
     return health
 
 
 def why_last(
-    running: RunningConfig, health: Health, server: str, virtual_name: str | None, judged: Collection[ServiceKey] | None
+    running: RunningConfig,
+    health: Health,
+    server: str,
+    virtual_name: str | None,
+    judged: Collection[ServiceKey] | None,
+    protection: Protection,
 ) -> str | None:
     """Say why a pool of this director needs the server. `judged` has the pools that count; None means all."""
     found = list(find(running.config, server, virtual_name))
     virtuals = {virtual.key: virtual for virtual, _ in found if judged is None or virtual.key in judged}
     pools = health.pools(virtuals.values())
-    return Drains(saved(running), pools).why_last({str(real.endpoint) for _, real in found}, pools)
+    return Drains(saved(running), pools).why_last({str(real.endpoint) for _, real in found}, pools, protection)
 
 
 async def without_server(running: RunningConfig, virtuals: Iterable[VirtualServer]) -> list[JSON]:

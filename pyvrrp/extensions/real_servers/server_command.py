@@ -1,7 +1,8 @@
-"""Adds real servers to virtual servers, removes them, or changes their weights: at run time, or persistently.
+"""Adds real servers to virtual servers, removes them, or changes their weights.
 
-With `save`, the changes are also written to a file that the configuration must include. Its lines in the block
-server_changes describe the desired state of a server. So a reload leads to the same result.
+The daemon keeps a change until the file changes the servers of its pool (`reload.server_overrides`). With `save`, the
+change is written to a file that the configuration must include. Its lines in the block server_changes describe the
+desired state of a server. So a reload leads to the same result.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from codecs import BOM_UTF8
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyvrrp.config.expand import SERVERS_FILE
 from pyvrrp.config.language.decoding import decode_file, why_not_plain_text
@@ -23,6 +24,7 @@ from pyvrrp.config.lvs.server_changes import (
     find_changes,
     format_change,
     parse_change,
+    place_of,
 )
 from pyvrrp.core.notes import Level
 from pyvrrp.extensions.real_servers.lookup import check_server, machine_or_server_name
@@ -33,9 +35,11 @@ from pyvrrp.model.lvs import ServerChange
 from pyvrrp.model.packed_servers import RealServers
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.runtime.files import write_file
+from pyvrrp.supervision.reload.server_overrides import PoolChanges, changed_pool, checked_first, weights_of
 
 if TYPE_CHECKING:
     from pyvrrp.config.language.source import Line, Source
+    from pyvrrp.config.loaded import Loaded
     from pyvrrp.model.config import Config
     from pyvrrp.model.endpoint import Endpoint
     from pyvrrp.model.lvs import VirtualServer
@@ -52,23 +56,24 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
     """The names of the changed virtual servers, the file if `save`, whether the server is drained, whether it must pass
     its checks before it gets connections, the virtual servers in which no other one takes new connections, whether
     there may be other directors, and warnings about the scheduler."""
-    changes = _changes(running.config, arguments)
+    if running.lacks_overrides:
+        raise BadRequestError(f"the disk with {running.overrides.path} does not answer yet. Nothing was changed")
+    changes = _changes(running, arguments)
+    is_saved, adds = bool(arguments.get("save")), arguments.get("action") == "add"
     try:
-        apply_changes(running.config.virtual_servers, changes)
+        _plan(running, running.config, changes, is_saved=is_saved, adds=adds)
     except ChangeError as error:
         raise BadRequestError(f"{error}. Nothing was changed") from error
-    saved = _Saved(running) if arguments.get("save") else None
+    saved = _Saved(running) if is_saved else None
     if saved is not None:
         saved.add(changes)
-    adds = arguments.get("action") == "add"
-    before: list[tuple[VirtualServer, ...]] = []
+    before: list[_State] = []
     problems: list[str] = []
 
     def edit(config: Config) -> Config:
-        before.append(config.virtual_servers)
+        before.append(_State(config.virtual_servers, running.from_files, running.changed_pools))
         try:
-            changed = apply_changes(config.virtual_servers, changes)
-            return replace(config, virtual_servers=_check_first(changed, changes) if adds else changed)
+            return _enter(running, config, _plan(running, config, changes, is_saved=is_saved, adds=adds))
         except ChangeError as error:  # a reload came in between
             problems.append(str(error))
             return config
@@ -77,12 +82,11 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
     if problems:
         if saved is not None:
             saved.restore()
-        await running.change(lambda config: replace(config, virtual_servers=before[0]))
+        await running.change(lambda config: _enter(running, config, before[0]))
         raise BadRequestError(f"{'; '.join(problems)}. The change was undone")
     for change in changes:
-        until = "" if saved else " until the next reload"
         what = "is removed from" if change.weight is None else f"has weight {change.weight} in"
-        running.log(Level.INFO, f"pyvrrp server: {change.server} {what} {change.virtual_server}{until}")
+        running.log(Level.INFO, f"pyvrrp server: {change.server} {what} {change.virtual_server}")
     names = [*dict.fromkeys(change.virtual_server for change in changes)]
     endpoints = {change.server for change in changes}
     virtuals = [virtual for virtual in running.config.virtual_servers if str(virtual.key) in names]
@@ -94,8 +98,73 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
         "checked_first": adds and any(server.checkers for server in servers),
         "alone": [] if any(change.weight for change in changes) else await without_server(running, virtuals),
         "others": bool(running.config.vrrp_instances) or any(virtual.announce for virtual in virtuals),
-        "warnings": _zero_weight_warnings(before[0], virtuals, endpoints) if changes[0].weight == 0 else [],
+        "warnings": _zero_weight_warnings(before[0].virtuals, virtuals, endpoints) if changes[0].weight == 0 else [],
+        "differs": any(pool.virtual_server in names for pool in running.changed_pools),
     }
+
+
+class _State(NamedTuple):
+    """All that a command changes."""
+
+    virtuals: tuple[VirtualServer, ...]
+    from_files: Loaded
+    changed_pools: Sequence[PoolChanges]
+
+
+def _enter(running: RunningConfig, config: Config, state: _State) -> Config:
+    running.from_files = state.from_files
+    running.save_changed_pools(state.changed_pools)
+    return replace(config, virtual_servers=state.virtuals)
+
+
+def _plan(
+    running: RunningConfig, config: Config, changes: Sequence[ServerChange], *, is_saved: bool, adds: bool
+) -> _State:
+    """Return the state after the changes. Raises ChangeError if one is not possible."""
+    from_files = running.from_files
+    file_before = from_files.config.virtual_servers
+    file_after = apply_changes(file_before, changes) if is_saved else file_before
+    virtuals, pools = list(config.virtual_servers), list(running.changed_pools)
+    for place, own in _by_pool(file_before, changes).items():
+        earlier = next((pool for pool in pools if pool.is_for(file_before[place])), None)
+        weights = weights_of(file_after[place])
+        wanted = {**(earlier.changes if earlier else {}), **{str(change.server): change.weight for change in own}}
+        differences = {server: weight for server, weight in wanted.items() if weight != weights.get(server)}
+        if all(wanted.get(server, 1) is None for server in (*weights, *wanted)):
+            raise ChangeError(f"{own[-1].server} is the last real server of {virtuals[place].key}, which needs one")
+        after = changed_pool(file_after[place], differences)
+        virtuals[place] = _with_servers(virtuals[place], after, own, adds=adds)
+        pools = [pool for pool in pools if pool is not earlier]
+        if differences:
+            pools.append(PoolChanges(str(after.key), weights, differences))
+    if is_saved:
+        from_files = replace(from_files, config=replace(from_files.config, virtual_servers=file_after))
+    return _State(tuple(virtuals), from_files, pools)
+
+
+def _by_pool(virtuals: Sequence[VirtualServer], changes: Sequence[ServerChange]) -> dict[int, list[ServerChange]]:
+    """The changes, by the index of their virtual server. Raises ChangeError."""
+    found: dict[int, list[ServerChange]] = {}
+    for change in changes:
+        found.setdefault(place_of(virtuals, change), []).append(change)
+    return found
+
+
+def _with_servers(
+    running: VirtualServer, after: VirtualServer, changes: Sequence[ServerChange], *, adds: bool
+) -> VirtualServer:
+    """The running pool with the servers of `after`. Those that the command does not name keep what SNMP has set."""
+    named = {change.server for change in changes}
+    present = {server.endpoint: server for server in running.real_servers}
+
+    def choose(server: RealServer) -> RealServer:
+        if server.endpoint not in named:
+            return present.get(server.endpoint, server)
+        if adds or server.endpoint not in present:
+            return checked_first(server)
+        return replace(present[server.endpoint], weight=server.weight, zeroed_by_command=server.zeroed_by_command)
+
+    return replace(running, real_servers=RealServers(map(choose, after.real_servers)))
 
 
 def _zero_weight_warnings(
@@ -113,30 +182,9 @@ def _zero_weight_warnings(
     )
 
 
-def _check_first(
-    virtual_servers: tuple[VirtualServer, ...], added: tuple[ServerChange, ...]
-) -> tuple[VirtualServer, ...]:
-    """Give added servers no connections until an immediate check succeeds: their address may have a typo."""
-    places = {(change.virtual_server, change.server) for change in added}
-
-    def checked(server: RealServer) -> RealServer:
-        checkers = (
-            replace(checker, timing=replace(checker.timing, alpha=True, warmup=0)) for checker in server.checkers
-        )
-        return replace(server, checkers=tuple(checkers))
-
-    def changed(virtual: VirtualServer) -> VirtualServer:
-        name = str(virtual.key)
-        if not any(name == service for service, _ in places):
-            return virtual
-        servers = (checked(real) if (name, real.endpoint) in places else real for real in virtual.real_servers)
-        return replace(virtual, real_servers=RealServers(servers))
-
-    return tuple(map(changed, virtual_servers))
-
-
-def _changes(config: Config, arguments: Mapping[str, JSON]) -> tuple[ServerChange, ...]:
+def _changes(running: RunningConfig, arguments: Mapping[str, JSON]) -> tuple[ServerChange, ...]:
     """Return what the arguments ask for. Raises BadRequestError if a name is unknown."""
+    config = running.config
     action, virtual_name, weight = arguments.get("action"), arguments.get("virtual_server"), arguments.get("weight")
     server = machine_or_server_name(str(arguments.get("server")))
     virtual_name = None if virtual_name is None else str(virtual_name)
@@ -144,9 +192,17 @@ def _changes(config: Config, arguments: Mapping[str, JSON]) -> tuple[ServerChang
         places = new_places(config, server, virtual_name)
     else:
         places = [(virtual, real.endpoint) for virtual, real in check_server(config, server, virtual_name)]
-    words = ["removed"] if action == "remove" else ["weight", str(weight)]
+    in_file = {virtual.key: virtual for virtual in running.from_files.config.virtual_servers}
+
+    def words(virtual: VirtualServer, server: Endpoint) -> list[str]:
+        if action == "remove":
+            return ["removed"]
+        if weight is None:  # `add` then undoes a `remove` completely
+            return ["weight", str(weights_of(in_file.get(virtual.key, virtual)).get(str(server), 1))]
+        return ["weight", str(weight)]
+
     try:
-        return tuple(parse_change([str(endpoint), *words, str(virtual.key)]) for virtual, endpoint in places)
+        return tuple(parse_change([str(place), *words(virtual, place), str(virtual.key)]) for virtual, place in places)
     except ChangeError as error:
         raise BadRequestError(str(error)) from error
 
@@ -175,7 +231,7 @@ class _Saved:
         try:
             self._write(data)
         except OSError as error:
-            advice = "Without --save it is possible, until the next reload"
+            advice = "Without --save, the command needs no such file"
             text = f"cannot write {self.path}: {error.strerror}; nothing was changed. {advice}"
             raise BadRequestError(text) from error
         try:

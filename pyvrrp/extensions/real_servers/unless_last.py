@@ -1,4 +1,6 @@
-"""`pyvrrp drain --unless-last`: drains a real server only if each of its pools keeps another one.
+"""Drains a real server only if each of its pools keeps another one.
+
+With `--unless-last`, that must be certain. A plain `drain` is refused only if the opposite is certain.
 
 The master of a pool decides, because only it has clients. It decides and drains in one step, so two commands cannot
 both pass. For a command on another director, that step is the arrival of the order:
@@ -6,7 +8,7 @@ both pass. For a command on another director, that step is the arrival of the or
 1. The director asks the masters first, so that the usual refusal changes nothing at all.
 2. It publishes the order, and each master decides again when it applies the order.
 3. If a master refuses now, the director takes the order back. Another command was faster, or a server has failed.
-   It also does that if the command is interrupted.
+   With `--unless-last`, it also does that if the command is interrupted.
 
 With `announce`, each director has clients, and counts as a master.
 """
@@ -20,7 +22,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.lvs.drain_orders import Drains, Outcome, Protection, Subject, rank, subject_of
 from pyvrrp.core.notes import Level
-from pyvrrp.extensions.real_servers.drains import NotNowError, save, saved
+from pyvrrp.extensions.real_servers.drains import NotNowError, SilentMasterError, save, saved
 from pyvrrp.extensions.real_servers.lookup import check_server, find, pools_with
 from pyvrrp.extensions.real_servers.orders import decide, log_drains, save_and_share
 from pyvrrp.extensions.real_servers.pools import Health, read_health, why_last
@@ -52,15 +54,15 @@ async def drain(
     """
     if shared is None:
         health = await read_health(running)
-        outcome = _decide_here(running, None, health, server, virtual_name, None)
+        outcome = _decide_here(running, None, health, server, virtual_name, None, Protection.LAST_SERVING)
         begins()
         log_drains(running, outcome)
         await save(running, outcome.drained)
         return None
     async with shared.one_drain_at_a_time:  # taking an order back must not end the drain of another command
-        masters, judged = await _ask_masters(running, shared, server, virtual_name)
+        masters, judged = await _ask_masters(running, shared, server, virtual_name, Protection.LAST_SERVING)
         health = await read_health(running)
-        outcome = _decide_here(running, shared, health, server, virtual_name, judged)
+        outcome = _decide_here(running, shared, health, server, virtual_name, judged, Protection.LAST_SERVING)
         new_drains = _new_drains(running, outcome, virtual_name)
         begins()
         log_drains(running, outcome)
@@ -78,14 +80,47 @@ async def drain(
         raise NotNowError(refusal)
 
 
+async def drain_unless_known(
+    running: RunningConfig, shared: SharedDrains | None, server: str, virtual_name: str | None
+) -> JSON:
+    """A plain drain. It returns the confirmations, and does not depend on any answer. Raises NotNowError."""
+    masters, judged = await _ask_reachable_masters(running, shared, server, virtual_name)
+    health = await read_health(running)
+    outcome = _decide_here(running, shared, health, server, virtual_name, judged, Protection.KNOWN_LAST)
+    log_drains(running, outcome)
+    if shared is None:
+        await save(running, outcome.drained)
+        return None
+    new_drains = _new_drains(running, outcome, virtual_name)
+    async with shared.publishing(outcome) as receipts:
+        confirmations = await shared.confirmations(receipts)
+    if not masters.isdisjoint(receipts.refusals):  # it also refuses an order for the last server before a sorry server
+        try:
+            await _ask_reachable_masters(running, shared, server, virtual_name)
+        except NotNowError as error:
+            await _take_back(running, shared, outcome, new_drains, str(error))
+            raise
+    return confirmations
+
+
+async def _ask_reachable_masters(
+    running: RunningConfig, shared: SharedDrains | None, server: str, virtual_name: str | None
+) -> tuple[set[str], set[ServiceKey] | None]:
+    """Like `_ask_masters`. If one does not answer, this director judges all pools."""
+    if shared is not None and shared.expected_directors():
+        with suppress(SilentMasterError):
+            return await _ask_masters(running, shared, server, virtual_name, Protection.KNOWN_LAST)
+    return set(), None
+
+
 async def _ask_masters(
-    running: RunningConfig, shared: SharedDrains, server: str, virtual_name: str | None
+    running: RunningConfig, shared: SharedDrains, server: str, virtual_name: str | None, protection: Protection
 ) -> tuple[set[str], set[ServiceKey] | None]:
     """Return the directors that must accept the order, and the pools that this one must judge. None means all."""
     local = await LocalServer.find(running, server, virtual_name)
     is_announced = any(virtual.announce for virtual, _ in find(running.config, server, virtual_name))
     others = shared.expected_directors() if is_announced else set()
-    verdicts = await shared.queries.ask_before_drain(local, others)
+    verdicts = await shared.queries.ask_before_drain(local, protection, others)
     if verdicts is None:
         return set(), None
     for master, verdict in verdicts.items():
@@ -101,13 +136,14 @@ def _decide_here(
     server: str,
     virtual_name: str | None,
     judged: Collection[ServiceKey] | None,
+    protection: Protection,
 ) -> Outcome:
     """In a pool that is not `judged`, the order waits until this director can spare the server too."""
     names = dict.fromkeys(str(real.endpoint) for _, real in check_server(running.config, server, virtual_name))
-    if refusal := why_last(running, health, server, virtual_name, judged):
+    if refusal := why_last(running, health, server, virtual_name, judged, protection):
         raise NotNowError(refusal)
     subjects = [Subject(name, virtual_name) for name in names]
-    return decide(running, shared, subjects, drains=True, protection=Protection.LAST_SERVING, health=health)
+    return decide(running, shared, subjects, drains=True, protection=protection, health=health)
 
 
 def _new_drains(running: RunningConfig, outcome: Outcome, virtual_name: str | None) -> list[Subject]:
@@ -139,5 +175,5 @@ async def _take_back(
     subjects = [subject for subject in new_drains if subject.server in servers]
     if subjects:
         names = listing(sorted(servers), short=True)
-        running.log(Level.INFO, f"pyvrrp drain --unless-last: the drain of {names} is taken back: {refusal}")
+        running.log(Level.INFO, f"pyvrrp drain: the drain of {names} is taken back: {refusal}")
         await save_and_share(running, shared, decide(running, shared, subjects, drains=False))

@@ -3,6 +3,7 @@
 - `drain`: the name of each such server, as `pyvrrp show` has it, and the virtual servers to which this is limited; none
   means all. DIRECTOR means this director.
 - `drain_orders`: the orders of `share_drains` (`shared_drains.formats`). Their effect is in `drain`.
+- `server`: the changes of `pyvrrp server`, which `server_overrides` applies to the configuration of the file.
 - `failover`: the name of each such instance, and how (`model.vrrp.Failover`). A second entry has its place too, because
   the file may call it otherwise at the next start. Earlier releases saved no places, but also names of sync groups.
 """
@@ -30,7 +31,7 @@ _AT: Final = " at "
 def with_overrides(config: Config, values: Mapping[str, JSON], log: Callable[[Level, str], None]) -> Config:
     """The configuration with what operators have set with commands (`running_config.Overrides`)."""
     for name, value in values.items():
-        if name == ORDERS:
+        if name in (ORDERS, "server"):
             continue
         if name not in _APPLY:  # saved by another release
             log(Level.WARNING, f"this release has no command {name!r}: its settings are not in effect")

@@ -6,7 +6,7 @@ import asyncio
 import gc
 import os
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -39,6 +39,7 @@ from pyvrrp.supervision.systemd import ServiceManager, reloading
 if TYPE_CHECKING:
     from pyvrrp.kernel.config_files import Files
     from pyvrrp.model.globals import Places
+    from pyvrrp.supervision.reload.server_overrides import Followed, PoolChanges
 
 _READ_RETRY_SECONDS: Final = 5.0
 """Seconds between attempts to read the settings made with commands, if the disk hung at the start."""
@@ -120,11 +121,23 @@ class RunningConfig:
         self.deprecated_vips: frozenset[Address] = frozenset()
         """The IPv6 VIPs that drains have deprecated. Only the workers get this change: other directors would report it
         as a difference between the configurations."""
-        self._loaded = loaded
+        self.from_files = loaded
         """The configuration as it was read from the files."""
+        self.changed_pools: Sequence[PoolChanges] = ()
+        """The changes of `pyvrrp server` that are not in the files."""
+        self._loaded = loaded
+        """`from_files` with those changes, and with those of SNMP."""
         self._before_reload: Loaded | None = None
         """What the last reload that changed something has replaced."""
-        self.active = self._with_saved(loaded, None)
+        self._ended_by_reload: Sequence[PoolChanges] = ()
+        """The changes of `pyvrrp server` that this reload has ended."""
+        self.lacks_overrides = self.overrides.is_unread
+        """Whether the disk hung at the start, so that the settings made with commands are not in effect yet."""
+        if followed := self._follow(self._saved_pools(), loaded):
+            self._loaded = replace(loaded, config=followed.config)
+            self._log_ended(followed)
+            self._set_changed_pools(followed.lasting)  # `read_overrides` saves them, because that needs the event loop
+        self.active = self._with_saved(self._loaded, None)
         """The running configuration. It includes the settings that operators have made with commands."""
         self._read = read
         self._pid_file = pid_file
@@ -150,7 +163,8 @@ class RunningConfig:
             return None
         from pyvrrp.record.object_json import to_graph
 
-        return to_graph(self._before_reload.config)
+        followed = self._follow(self._ended_by_reload, self._before_reload)
+        return to_graph((followed or self._before_reload).config)
 
     def restore_previous(self, graph: JSON) -> None:
         """Let `pyvrrp reload --previous` return to this configuration, which comes from `previous_graph`."""
@@ -160,6 +174,12 @@ class RunningConfig:
             self._before_reload = Loaded(from_graph(graph))
         except GraphError as error:
             self.log(Level.WARNING, f"pyvrrp reload --previous has nothing to return to after this restart: {error}")
+
+    def plan(self, new: Loaded, *, is_previous: bool = False) -> Config:
+        """What the workers would get after a reload that reads `new`, or after its undo."""
+        if followed := self._follow([*self.changed_pools, *(self._ended_by_reload if is_previous else ())], new):
+            new = replace(new, config=followed.config)
+        return self.with_overrides(new).config
 
     def with_overrides(self, loaded: Loaded) -> Loaded:
         """What the workers would get: with the settings made with commands, and the names of running devices."""
@@ -265,7 +285,7 @@ class RunningConfig:
 
     def _read_files(self, substitute: Files | None) -> None:
         """Read the configuration, and import what a worker may need for it: Python's own modules are on a disk."""
-        if self._read(substitute).config != self._loaded.config:
+        if self._read(substitute).config != self.from_files.config:
             for module in _MODULES:
                 import_module(module)
 
@@ -307,14 +327,16 @@ class RunningConfig:
 
     def _apply_reload(self, new: Loaded) -> None:
         self.write_init_files(new.config, at_start=False)
-        self._use(replace(new, source=None), partial(self._reload_applied, self._loaded, new))
+        before, files_before = self._loaded, self.from_files
 
-    def _reload_applied(self, before: Loaded, new: Loaded, result: Result) -> None:
-        if self._loaded.config != before.config:
-            self._before_reload = before
-        if result.applied:
-            self._note_dropped(before, new)
-        self._reload_done(result)
+        def applied(result: Result, ended: Sequence[PoolChanges]) -> None:
+            if (self._loaded.config, self.from_files.config) != (before.config, files_before.config):
+                self._before_reload, self._ended_by_reload = files_before, ended
+            if result.applied:
+                self._note_dropped(before, new)
+            self._reload_done(result)
+
+        self._use_files(replace(new, source=None), self.changed_pools, applied)
 
     def _note_dropped(self, before: Loaded, new: Loaded) -> None:
         """Tell the status which virtual servers are missing because of errors."""
@@ -386,7 +408,9 @@ class RunningConfig:
         self._before_reload = None
         self._history.note(Kind.RELOAD, "", _BEGINS)
         await self._end_readers(previous.config)
-        result = await self._change_when_idle(lambda loaded: previous)
+        waiting: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
+        self._jobs.run_when_idle(partial(self._return_to, previous, waiting))
+        result = await waiting
         if result.applied:
             self._note_dropped(previous, previous)
             self._report("undone by pyvrrp reload --previous", Level.NOTICE)
@@ -394,11 +418,76 @@ class RunningConfig:
             self._before_reload = previous
         return result
 
+    def _return_to(self, previous: Loaded, waiting: asyncio.Future[Result]) -> None:
+        pools = [*self.changed_pools, *self._ended_by_reload]
+        self._use_files(previous, pools, lambda result, ended: self._changed(waiting, result))
+
+    # The changes of `pyvrrp server`
+
+    def _saved_pools(self) -> Sequence[PoolChanges]:
+        if (value := self.overrides.values.get("server")) is None:
+            return ()
+        from pyvrrp.supervision.reload.server_overrides import read_value
+
+        try:
+            return read_value(value)
+        except ValueError as error:
+            self.log(Level.ERROR, f"the settings of pyvrrp server cannot be read, and are not in effect: {error}")
+            return ()
+
+    def _follow(self, pools: Sequence[PoolChanges], new: Loaded) -> Followed | None:
+        """Apply these changes to the configuration of a file. None if there are none."""
+        if not pools:
+            return None
+        from pyvrrp.supervision.reload.server_overrides import follow
+
+        return follow(pools, self.from_files.config, new.config)
+
+    def _log_ended(self, followed: Followed) -> None:
+        for pool, reason in followed.ended:
+            self.log(Level.NOTICE, f"pyvrrp server: the changes of {pool.virtual_server} have ended: {reason}")
+
+    def _set_changed_pools(self, pools: Sequence[PoolChanges]) -> None:
+        from pyvrrp.supervision.reload.server_overrides import snapshots
+
+        self.changed_pools = pools
+        self._status.server_changes = snapshots(pools, self.from_files.config)
+
+    def save_changed_pools(self, pools: Sequence[PoolChanges]) -> None:
+        """Apply these changes to each configuration that is read from now on. They must fit `from_files`."""
+        from pyvrrp.supervision.reload.server_overrides import write_value
+
+        self._set_changed_pools(pools)
+        if (value := write_value(pools)) != self.overrides.values.get("server"):
+            self._save("server", value)
+
+    def _use_files(
+        self, new: Loaded, pools: Sequence[PoolChanges], done: Callable[[Result, Sequence[PoolChanges]], None]
+    ) -> None:
+        """Use the configuration of a file, with those of the changes that last. `done` also gets the others."""
+
+        def used(result: Result) -> None:
+            if result.applied:
+                self.from_files = new
+                if followed is not None:
+                    self._log_ended(followed)
+                    self.save_changed_pools(followed.lasting)
+            done(result, [] if followed is None else [pool for pool, _ in followed.ended])
+
+        try:
+            followed = self._follow(pools, new)
+        except MemoryError:
+            done(Result(False, (_NO_MEMORY,)), ())
+        else:
+            self._use(new if followed is None else replace(new, config=followed.config), used)
+
     # Changes by commands and SNMP
 
     async def change(self, edit: Callable[[Config], Config]) -> Result:
         """Change the running configuration until the next reload, and wait until the workers use it."""
-        return await self._change_when_idle(lambda loaded: replace(loaded, config=edit(loaded.config)))
+        waiting: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
+        self._jobs.run_when_idle(partial(self._change, edit, waiting))
+        return await waiting
 
     async def reapply(self) -> Result:
         """Apply the saved commands, `test` and `drain_flags` again, and wait until the workers use the result."""
@@ -436,28 +525,27 @@ class RunningConfig:
 
     def read_overrides(self) -> None:
         """Apply the settings made with commands, if the disk hung at the start. Retry until it answers."""
-        if not self.overrides.is_unread:
-            return
-        if self.overrides.read():
+        if not self.lacks_overrides:
+            if "server" in self.overrides.values:  # the file may have ended changes while the daemon was stopped
+                self.save_changed_pools(self.changed_pools)
+        elif not self.overrides.is_unread or self.overrides.read():
             self.log(Level.INFO, f"{self.overrides.path} has been read: settings made with commands are in effect")
-            changed: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
-            self._jobs.run_when_idle(partial(self._change, lambda loaded: loaded, changed))
+            self._jobs.run_when_idle(self._use_saved)
         else:
             asyncio.get_running_loop().call_later(_READ_RETRY_SECONDS, self.read_overrides)
 
-    async def _change_when_idle(self, edit: Callable[[Loaded], Loaded]) -> Result:
-        waiting: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
-        self._jobs.run_when_idle(partial(self._change, edit, waiting))
-        return await waiting
+    def _use_saved(self) -> None:
+        self.lacks_overrides = False
+        self._use_files(self.from_files, self._saved_pools(), lambda result, ended: self._changed(None, result))
 
-    def _change(self, edit: Callable[[Loaded], Loaded], waiting: asyncio.Future[Result]) -> None:
-        def changed(result: Result) -> None:
-            self._configured(True)
-            if not waiting.done():  # the client may have disconnected
-                waiting.set_result(result)
-            self._jobs.run_next()
+    def _change(self, edit: Callable[[Config], Config], waiting: asyncio.Future[Result]) -> None:
+        self._use(replace(self._loaded, config=edit(self._loaded.config)), partial(self._changed, waiting))
 
-        self._use(edit(self._loaded), changed)
+    def _changed(self, waiting: asyncio.Future[Result] | None, result: Result) -> None:
+        self._configured(True)
+        if waiting is not None and not waiting.done():  # the client may have disconnected
+            waiting.set_result(result)
+        self._jobs.run_next()
 
     def _use(self, new: Loaded, done: Callable[[Result], None]) -> None:
         """Send the workers this configuration. Without enough memory for that, return to the running one."""

@@ -18,6 +18,7 @@ from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table, has_full_service
 from pyvrrp.core.lvs.pool_health import health_of
+from pyvrrp.core.lvs.serving import UNPROVEN
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.core.lvs.virtual_server_status import (
@@ -71,7 +72,7 @@ def pieces(
     if not part:
         summary = replace(summary, ipvs_services=balancer.ipvs_services())
     if part == HEALTH:
-        reports = ([*health_report(virtual), *_weightless(virtual)] for virtual in balancer.virtual_servers())
+        reports = ([*health_report(virtual), *_remarks(virtual)] for virtual in balancer.virtual_servers())
         health = ((json.dumps(report),) for report in reports)
         yield from to_json_chunks(summary, virtual_servers=health)
         return
@@ -123,9 +124,19 @@ def _virtual_servers(
             yield _virtual(virtual, kernel, wanted, part)
 
 
-def _weightless(virtual: VirtualServerState) -> list[str]:
-    """The real servers whose weight is 0, perhaps because of a check. Other directors do not get them."""
-    return [str(endpoint) for endpoint, server in virtual.servers.items() if not server.weight]
+def _remarks(virtual: VirtualServerState) -> Iterator[str]:
+    """The real servers whose weight is 0, perhaps because of a check, and those that are `UNPROVEN`.
+
+    Other directors do not get them.
+    """
+    for endpoint, server in virtual.servers.items():
+        if not server.weight:
+            yield str(endpoint)
+        elif server.alive:
+            for check in server.checkers:
+                if not check.checked or check.failures:
+                    yield f"{UNPROVEN}{endpoint}"
+                    break
 
 
 def _size(balancer: Balancer) -> int:

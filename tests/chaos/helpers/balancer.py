@@ -178,8 +178,8 @@ class Balancer(System):
         self.removed: dict[int, Service] = {}
         self.listeners: dict[int, socket.socket] = {}
         self.drained: set[int] = set()
-        self.commanded: dict[int, dict[int, int]] = {}
-        """The weights that `pyvrrp server` has set since the last reload, by virtual server."""
+        self.commanded: list[dict[str, Any]] = []
+        """The changes of `pyvrrp server` that the daemon reports. It may not have seen each version of the file."""
         self.is_known = True
         """Whether the daemon uses the present file, and every command had an answer."""
         for server in SERVERS:
@@ -227,7 +227,6 @@ class Balancer(System):
     def do_start(self) -> None:
         if not self.machine.runs:
             self.machine.start()
-            self.commanded.clear()
             self.is_known = True
 
     def do_stop(self) -> None:
@@ -285,16 +284,24 @@ class Balancer(System):
         if (one := self.services.get(int(service))) is None:
             return
         arguments: dict[str, Any] = {"server": f"10.1.0.{server}:80", "virtual_server": one.name, "save": False}
-        present = self._weights(one)
-        action = "remove" if weight == "0" else "weight" if int(server) in present else "add"
+        self._read_commanded()
+        action = "remove" if weight == "0" else "weight" if int(server) in self._weights(one) else "add"
         answer = self._command("server", **arguments, action=action, weight=int(weight) or None)
-        if isinstance(answer, dict):
-            self.commanded[one.number] = present | {int(server): int(weight)}
-            if weight == "0":
-                del self.commanded[one.number][int(server)]
+        if isinstance(answer, dict) and self.is_known and self._read_commanded():
+            assert self._weights(one).get(int(server), 0) == int(weight), self.describe()
+
+    def _read_commanded(self) -> bool:
+        """Returns whether the daemon has answered."""
+        if self.machine.suspended or not self.machine.runs or self.machine.daemon is None:
+            return False
+        try:
+            self.commanded = self.machine.daemon.part("daemon")["server_changes"]
+        except (AssertionError, ControlError):  # it may start or end at this moment
+            return False
+        return True
 
     def do_drain(self, server: str) -> None:
-        if isinstance(self._command("drain", server=f"10.1.0.{server}:80"), dict):
+        if isinstance(self._command("drain", server=f"10.1.0.{server}:80", force=True), dict):
             self.drained.add(int(server))
 
     def do_undrain(self, server: str) -> None:
@@ -329,7 +336,6 @@ class Balancer(System):
         self._join()
         if self.machine.runs:  # after a crash, the table stays until the next start
             self.is_known = how != "signal" and not self.machine.suspended
-        self.commanded.clear()
 
     def _command(self, name: str, /, **arguments: Any) -> Any:
         if self.machine.suspended or not self.machine.runs:
@@ -376,6 +382,7 @@ class Balancer(System):
             time.sleep(0.3)
 
     def _problems(self) -> list[str]:
+        self._read_commanded()
         wanted, present = {*FOREIGN, *self._wanted()}, set(self._table())
         found = [f"missing: {entry}" for entry in sorted(wanted - present)]
         found += [f"too much: {entry}" for entry in sorted(present - wanted)]
@@ -394,7 +401,11 @@ class Balancer(System):
                 yield from service.entries(self._weights(service), set(self.listeners), self.drained)
 
     def _weights(self, service: Service) -> dict[int, int]:
-        return self.commanded.get(service.number, service.weights)
+        weights = dict(service.weights)
+        for change in self.commanded:
+            if change["virtual_server"] in (service.name, f"[{service.name}]:0"):
+                weights[int(change["server"].removeprefix("10.1.0.").removesuffix(":80"))] = change["weight"]
+        return {server: weight for server, weight in weights.items() if weight is not None}
 
     def _table(self) -> Iterator[str]:
         for line in self.host.run("ipvsadm", "-Sn").splitlines():

@@ -57,10 +57,13 @@ assert api.add_server(NEW, virtual_server=VIP, weight=3).virtual_servers == drai
 assert api.set_weight(NEW, 7).file is None
 assert api.remove_server(OLD).alone == ()
 assert {address: real.weight for address, real in servers().items()} == {NEW: 7}
-changes = {(change.name, change.how) for change in api.reload(plan=True).changes if change.within}
-assert changes == {(OLD, "added"), (NEW, "removed")}, changes
-assert list(servers()) == [NEW]
-assert api.reload().applied and list(servers()) == [OLD]
+assert api.reload(plan=True).changes == ()
+assert api.reload().applied and list(servers()) == [NEW]
+api.add_server(OLD, virtual_server=VIP)
+api.drain(OLD)
+with pytest.raises(api.RefusedError, match="it is the last server"):
+    api.drain(NEW)
+assert api.drain(NEW, force=True).alone == (VIP,)
 
 before = api.status(socket=next(pathlib.Path("/run/pyvrrp").glob("*.sock"))).daemon
 api.restart(plan=True)

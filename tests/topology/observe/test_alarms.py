@@ -239,7 +239,7 @@ TABLE = [
     Row("emptied pool", POOL, [reload("ba", *EMPTY_POOL)],
         "none", "ConfigErrorRemovedAddress!", "no-master", "21"),
     Row("emptied pool on backup", POOL, [reload("b", *EMPTY_POOL)],
-        "all", "ConfigErrorRemovedAddress", "", "01"),
+        "all", f"ConfigErrorRemovedAddress {NO_SPARE}", "", "11"),
     Row("VIP deleted on master", TWO_VIPS, [reload("a", f"{VIP}/24", "")],
         "none", "VrrpNoMaster!", "no-master", "01",
         unknown="the plugin cannot know whether this VIP is new, or has had clients"),
@@ -300,7 +300,7 @@ TABLE = [
         "none", f"{NO_QUORUM} RealServerDown {NO_SPARE}", "servers", "22"),
     Row("one drained and one down", POOL, [DRAIN, on("s2", STOP_NGINX)],
         "none", f"{NO_QUORUM} RealServerDown", "servers", "21"),  # track_virtual_servers counts a drained server
-    Row("all drained", POOL, [DRAIN, on("a", "pyvrrp drain 10.0.0.22")],
+    Row("all drained", POOL, [DRAIN, on("a", "pyvrrp drain 10.0.0.22 --force")],
         "none", "VirtualServerWithoutQuorum!", "", "20"),  # b does not drain its last server on the order of a
     Row("fail_open", pool_with("fail_open"), [on("s1 s2", "touch /run/sick")],
         "all", f"VirtualServerWithoutQuorum RealServerDown {NO_SPARE}", "servers", "11"),

@@ -157,7 +157,9 @@ def test_the_last_server_that_works_is_named(lab: Lab, run: Run, capsys: pytest.
         wishes = {"socket": lab.daemons["d1"].socket, "netns": None}
         assert drain("127.0.0.3:8080", virtual_server=None, wait=None, **wishes) == 0
         assert alone not in capsys.readouterr().err
-        assert drain("127.0.0.2:8080", virtual_server=None, wait=None, **wishes) == 0
+        assert drain("127.0.0.2:8080", virtual_server=None, wait=None, **wishes) == 1
+        assert "To empty the pool on purpose, add --force" in " ".join(capsys.readouterr().err.split())
+        assert drain("127.0.0.2:8080", virtual_server=None, wait=None, force=True, **wishes) == 0
         assert alone in capsys.readouterr().err
         assert undrain("127.0.0.2", **wishes) == 0
         assert alone in run("weight", "127.0.0.2:8080", weight=0)[2]
@@ -165,23 +167,23 @@ def test_the_last_server_that_works_is_named(lab: Lab, run: Run, capsys: pytest.
         assert alone in run("remove", "127.0.0.2:8080")[2]
 
 
-def test_temporary_and_permanent_changes(lab: Lab, run: Run) -> None:
+def test_changes_with_and_without_save(lab: Lab, run: Run) -> None:
     file = lab.directory / "pyvrrp-servers.conf"
     lab.start("d1", OURS, CONF)
     configured = {"192.0.2.21:80": 3, "192.0.2.22:80": 1}
 
     status, output, errors = run("weight", "192.0.2.21:80", weight=7)
     assert (status, errors) == (0, "")
-    assert output == "192.0.2.21:80 changed in [192.0.2.10]:tcp:80. A reload undoes it; --save keeps it\n"
-    status, output, _ = run("add", "192.0.2.23:80", virtual_server="192.0.2.10", weight=2)
-    assert (status, output.splitlines()[0].rpartition(" it: ")[2]) == (
-        0,
-        "pyvrrp server weight 192.0.2.23:80 2 --from 192.0.2.10 --save",
-    )
-    status, output, _ = run("remove", "192.0.2.22:80")
-    assert (status, "--save" in output) == (0, False)  # nothing is left that it could save
-    assert weights(lab) == {"192.0.2.21:80": 7, "192.0.2.23:80": 2}
+    assert output.startswith("192.0.2.21:80 changed in [192.0.2.10]:tcp:80. That lasts until the file changes the")
+    assert run("add", "192.0.2.23:80", virtual_server="192.0.2.10", weight=2)[0] == 0
+    assert run("remove", "192.0.2.21:80")[0] == 0
     reload(lab)
+    assert weights(lab) == {"192.0.2.22:80": 1, "192.0.2.23:80": 2}
+    lab.stop("d1")
+    lab.start("d1", OURS, CONF)
+    assert weights(lab) == {"192.0.2.22:80": 1, "192.0.2.23:80": 2}
+    assert run("add", "192.0.2.21:80", virtual_server="192.0.2.10")[0] == 0
+    assert "The pool has the servers of the file" in run("remove", "192.0.2.23:80")[1]
     assert weights(lab) == configured
 
     # Without the include, nothing is changed.

@@ -32,6 +32,7 @@ CHECK = "TCP_CHECK {\nconnect_ip 127.0.0.1\nconnect_port 8080\ndelay_loop 0.3\nr
 """It passes only on a director that listens on this port, so the directors can disagree."""
 
 drain_unless_last = partial(drain, unless_last=True)
+drain_by_force = partial(drain, force=True)
 
 
 def configuration(name: str, lines: str = SHARED, check: str = "") -> str:
@@ -116,7 +117,8 @@ def test_a_backup_judges_by_the_master(site: SharingSite) -> None:
         assert "on the master 192.0.2.1, TCP_CHECK 127.0.0.1:8080 fails: connection refused. It stays drained" in output
         assert site.drained("d1") == site.drained("d2") == [FIRST]
 
-        output = site.run("d2", drain, SECOND_SERVER, wait=1, status=1)
+        assert "on the master 192.0.2.1, it is the last server" in site.run("d2", drain, SECOND_SERVER, status=1)
+        output = site.run("d2", drain_by_force, SECOND_SERVER, wait=1, status=1)
         assert f"not confirmed by 192.0.2.1: {SECOND_SERVER} is not drained there, because it is the last" in output
         assert "this director has not applied that, because it is the last server" in site.shown("d1")
         site.run("d2", undrain, SECOND_SERVER)
@@ -186,7 +188,7 @@ def test_a_drain_waits_for_the_next_checkers_worker(site: SharingSite, is_last: 
         site.lab.until(is_first_down, lasting=1, what="d1 has only one server that is up")
     pid = site.lab.daemons["d1"].worker_pids()["checkers"]
     os.kill(pid, signal.SIGSTOP)  # the daemon replaces it after 10 s
-    site.run("d2", drain, SECOND_SERVER)
+    site.run("d2", drain_by_force, SECOND_SERVER)
     site.lab.until(lambda: "has drained" in site.lab.daemons["d1"].log(), within=60, what="d1 has decided")
     if is_last:
         site.lab.until(lambda: "it is the last server" in site.shown("d1"), within=60, what="d1 keeps the server")

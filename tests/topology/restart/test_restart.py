@@ -130,7 +130,6 @@ def test_changes_that_a_restart_would_lose_are_refused(lab: Lab, program: Path, 
         assert not snmpd.set(f"{priority}.1", 98)
         assert snmpd.walk(priority) == {f".{priority}.1": "INTEGER: 99"}
         for name, arguments in (
-            ("server", {**weight, "weight": 7, "save": False}),
             ("failover", {"name": "VI_1"}),
             ("reload", {"previous": True}),
         ):
@@ -140,11 +139,12 @@ def test_changes_that_a_restart_would_lose_are_refused(lab: Lab, program: Path, 
         with pytest.raises(RefusedError, match="not while pyvrrp restart"):
             request_recording(socket, RecordRequest(role="vrrp", wish=wish))
         run_command(socket, "drain", {"server": "192.0.2.21:80"})
+        run_command(socket, "server", {**weight, "weight": 7, "save": False})
         done.touch()
         command.result()
     (service,) = lab.daemons["d1"].part("lvs")["virtual_servers"]
     assert service["real_servers"][0]["drained"], "this is saved"
-    run_command(socket, "server", {**weight, "weight": 7, "save": False})
+    assert [change["weight"] for change in lab.daemons["d1"].part("daemon")["server_changes"]] == [7], "and this too"
 
 
 def test_two_restarts_at_once(lab: Lab) -> None:

@@ -155,6 +155,30 @@ def test_return_to_the_last_release(lab: Lab, tmp_path: Path, site: Path) -> Non
     assert lab.holders() == ["d1"]
 
 
+def test_the_last_release_opens_the_saved_changes_of_servers(lab: Lab, tmp_path: Path, site: Path) -> None:
+    """It does not apply them, but keeps them for the next upgrade."""
+    servers = "real_server 192.0.2.21 80 {\n}\nreal_server 192.0.2.22 80 {\n}\n"
+    replace_files(site, ROOT)
+    lab.start("d1", OURS, f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\nlb_algo rr\nlb_kind NAT\n{servers}}}\n")
+    until_copied(lab)
+    old, socket = unpack(LAST_RELEASE, tmp_path / "release"), lab.daemons["d1"].socket
+
+    def weights() -> list[int]:
+        return [server["weight"] for server in lab.daemons["d1"].part("lvs")["virtual_servers"][0]["real_servers"]]
+
+    run_commands(ROOT, ["server add 192.0.2.23:80 --to 192.0.2.10 --weight 5", "drain 192.0.2.21", "restart"], socket)
+    assert weights() == [0, 1, 5]
+    until_copied(lab)
+    replace_files(site, old)
+    run_commands(old, ["restart"], socket)
+    assert weights() == [0, 1]
+    until_copied(lab)
+    run_commands(ROOT, ["server add 192.0.2.24:80 --to 192.0.2.10", "undrain 192.0.2.21"], socket)
+    replace_files(site, ROOT)
+    run_commands(ROOT, ["restart"], socket)
+    assert weights() == [1, 1, 5]
+
+
 def test_a_slow_handover_in_both_directions(lab: Lab, tmp_path: Path, site: Path) -> None:
     """Meanwhile, the new supervisor pings the workers and helpers of the other release."""
     old = unpack(LAST_RELEASE, tmp_path / "release")

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.lvs.drain_orders import (
     NOT_CONFIGURED,
+    NOT_PROVEN,
     Outcome,
     Protection,
     apply_pending,
@@ -257,6 +258,8 @@ class SharedDrains(Part):
         known, drained = self._orders, saved(self._running)
         pools = health.pools(self._running.config.virtual_servers)
         outcome = apply_pending(merge(known, received), drained, pools, protections)
+        if any(order.refusal == NOT_PROVEN for order in outcome.orders):
+            self._must_retry = True  # the success of a server that counts as up changes no status
         if (outcome.orders, outcome.drained) == (known, drained):
             return
         unchanged = set(known)

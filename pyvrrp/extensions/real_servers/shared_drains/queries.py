@@ -13,10 +13,11 @@ from dataclasses import replace
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.core.lvs.drain_orders import Protection
 from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.messages import MAX_DIRECTORS, MAX_MESSAGE_LENGTH, SERVER_QUERIES, SERVER_REPLIES
 from pyvrrp.extensions.peers.this_director import pack, unpack
-from pyvrrp.extensions.real_servers.drains import NotNowError
+from pyvrrp.extensions.real_servers.drains import SilentMasterError
 from pyvrrp.extensions.real_servers.pools import read_health, why_last
 from pyvrrp.extensions.real_servers.report import SILENT_WORKER, LocalServer
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
@@ -45,6 +46,8 @@ class _Query:
     virtual_server: str | None
     unless_last: bool = False
     """Whether it asks for `_Reply.why_last`."""
+    is_plain: bool = False
+    """Whether that is for a plain `drain`. Release 0.15.0 answers as for `--unless-last`."""
 
 
 @frozen
@@ -82,7 +85,7 @@ class Queries:
         """Report on each pool of the server as its master sees it."""
         if not self._can_ask_masters(server):
             return await server.read()
-        replies = await self._ask(server, unless_last=False)
+        replies = await self._ask(server, None)
         if problem := _silent_masters(server, replies):
             return Reading(problem=problem)
         own = await server.report_as_master()
@@ -91,17 +94,19 @@ class Queries:
         theirs = [replace(reply.report, director=director) for director, reply in replies.items()]
         return Reading(reports=(own, *theirs), is_shared=True)
 
-    async def ask_before_drain(self, server: LocalServer, others: Collection[str] = ()) -> dict[str, str] | None:
+    async def ask_before_drain(
+        self, server: LocalServer, protection: Protection, others: Collection[str] = ()
+    ) -> dict[str, str] | None:
         """Return `_Reply.why_last` of each other master of the server's pools. None: they share no drains.
 
-        Raises NotNowError if a master does not answer. It also waits for the `others`, which have clients without
+        Raises SilentMasterError if a master does not answer. It also waits for the `others`, which have clients without
         being masters.
         """
         if not self._can_ask_masters(server):
             return None
-        replies = await self._ask(server, unless_last=True, others=others)
+        replies = await self._ask(server, protection, others)
         if problem := _silent_masters(server, replies):
-            raise NotNowError(problem)
+            raise SilentMasterError(problem)
         return {director: reply.why_last or "" for director, reply in replies.items() if reply.report.pools}
 
     def _can_ask_masters(self, server: LocalServer) -> bool:
@@ -117,14 +122,17 @@ class Queries:
                 return True
         return False
 
-    async def _ask(self, server: LocalServer, *, unless_last: bool, others: Collection[str] = ()) -> dict[str, _Reply]:
+    async def _ask(
+        self, server: LocalServer, protection: Protection | None, others: Collection[str] = ()
+    ) -> dict[str, _Reply]:
         def have_all_answered() -> bool:
             return not server.unknown_masters(_mastered(replies)) and all(other in replies for other in others)
 
         replies: dict[str, _Reply] = {}
         if have_all_answered():
             return replies
-        query = _Query(token_hex(_TOKEN_BYTES), server.name, server.virtual_server, unless_last)
+        is_plain = protection is Protection.KNOWN_LAST
+        query = _Query(token_hex(_TOKEN_BYTES), server.name, server.virtual_server, protection is not None, is_plain)
         self._own[query] = replies
         try:
             self._publish_queries()
@@ -192,7 +200,9 @@ class Queries:
         reason = None
         if query.unless_last:
             health = await read_health(self._running)
-            reason = why_last(self._running, health, server.name, server.virtual_server, server.served_keys) or ""
+            protection = Protection.KNOWN_LAST if query.is_plain else Protection.LAST_SERVING
+            pools = server.served_keys
+            reason = why_last(self._running, health, server.name, server.virtual_server, pools, protection) or ""
         return pack(to_json_text(_Reply(server.mastered, report, reason)))
 
     def _publish_replies(self) -> None:

@@ -29,8 +29,7 @@ VIP = "192.0.2.10:80"
         ("reload", {}, False),
         ("reload", {"previous": True}, True),
         ("reload", {"previous": True, "plan": True}, False),
-        ("server", {"save": False}, True),
-        ("server", {"save": True}, False),
+        ("server", {"save": False}, False),
         ("unknown", {}, False),
     ],
 )

@@ -26,8 +26,7 @@ def director(directory: Path, pools: dict[int, str], scheduler: str = "wrr") -> 
         for server in servers.split():
             lines += [f"real_server 10.0.0.{server.replace(':', ' ')} {{", "TCP_CHECK {", "}", "}"]
         lines.append("}")
-    Path(running.file).write_text("\n".join([*lines, "include pyvrrp-servers.conf\n"]))
-    running.config = running.read_new()[0].config
+    running.start("\n".join([*lines, "include pyvrrp-servers.conf\n"]))
     return running
 
 

@@ -361,18 +361,18 @@ def test_a_director_that_returns_later_keeps_its_last_undrained_server(play) -> 
         backup.is_connected = False
         site.dead.add(A)
         await site.settle()
-        await site.drain(backup, B, unless_last=False)
+        await site.drain(backup, B, unless_last=False, force=True)
         await site.drain(master, A)
         site.connect(backup)
         await site.settle()
         assert backup.drained() == {(B, 80)}
 
 
-def test_plain_drain_still_empties_a_pool(play) -> None:
+def test_force_empties_a_pool(play) -> None:
     @play()
     async def _(site, master, backup):
         await site.drain(master, A, unless_last=False)
-        status, said = await site.drain(master, B, wait=5, unless_last=False)
+        status, said = await site.drain(master, B, wait=5, unless_last=False, force=True)
         assert (status, master.serving()) == (0, {f"{VIP}:80": set()})
         assert f"{VIP}:80 has no other server that takes new connections" in said
 
@@ -386,6 +386,8 @@ def test_a_wrong_name_is_not_retried(play) -> None:
         assert f"there is no real server {C}" in said
         with pytest.raises(RefusedError, match="cannot be combined"):
             await master.command("drain", {"director": True, "unless-last": True})
+        with pytest.raises(RefusedError, match="cannot be combined"):
+            await master.command("drain", {"server": A, "force": True, "unless-last": True})
 
 
 @pytest.mark.parametrize("error", [-3600, 3600], ids=["behind", "ahead"])
@@ -421,7 +423,7 @@ def test_the_refusal_and_the_report_of_the_master_count(play) -> None:
     async def _(site, master, backup):
         master.unreachable.add(B)
         await site.settle()
-        status, said = await site.drain(backup, A, wait=3, unless_last=False)
+        status, said = await site.drain(backup, A, wait=3, unless_last=False, force=True)
         assert status == 1
         assert f"not confirmed by {master.address}: {A}:80 is not drained there, because it is the last" in said
         assert f"{A} is not drained in [{VIP}]:tcp:80 on the master {master.address}" in said

@@ -235,7 +235,7 @@ async def test_a_reload_is_refused_if_a_worker_could_not_import_its_modules(monk
     monkeypatch.setattr(sys, "meta_path", [SilentDisk, *sys.meta_path])
     monkeypatch.setattr(running_config, "FILES_TIMEOUT_SECONDS", 5)
     running = object.__new__(RunningConfig)
-    running._loaded = SimpleNamespace(config="old")
+    running.from_files = SimpleNamespace(config="old")
     running._read = lambda files: SimpleNamespace(config="old")
     assert await running.files_answer() is None
     running._read = lambda files: SimpleNamespace(config="new")

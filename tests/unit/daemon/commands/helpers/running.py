@@ -3,18 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
-from pyvrrp.config.loaded import Loaded
-from pyvrrp.core.notes import Level
 from pyvrrp.extensions.real_servers.server_command import run
 from pyvrrp.model.config import Config
 from pyvrrp.runtime.options import Options
-from pyvrrp.supervision.configuration import read, reload_refusal
-from pyvrrp.supervision.reload.running_config import Result
+from pyvrrp.supervision.configuration import read
+from pyvrrp.supervision.jobs import Jobs
+from pyvrrp.supervision.reload.running_config import RunningConfig
 
 SERVICE = """virtual_server 192.0.2.10 {port} {{
     lb_algo wrr
@@ -27,35 +26,37 @@ SERVICE = """virtual_server 192.0.2.10 {port} {{
 """
 
 
-class Running:
+class Running(RunningConfig):
     """A `RunningConfig` without workers."""
-
-    config_id = "host"
 
     def __init__(
         self, directory: Path, servers: bytes | None, *, include: str = "include pyvrrp-servers.conf\n"
     ) -> None:
-        self.file = str(directory / "keepalived.conf")
+        self.directory = directory
         self.saved = directory / "pyvrrp-servers.conf"
-        Path(self.file).write_text(f"{SERVICE.format(port=80)}$TEN=10.0.0\n{include}")
+        (directory / "keepalived.conf").write_text(f"{SERVICE.format(port=80)}$TEN=10.0.0\n{include}")
         if servers is not None:
             self.saved.write_bytes(servers)
-        self.config = self.read_new()[0].config
-        self.workers = Mock(read_snapshot=AsyncMock(return_value=None))
+        self.start()
 
-    def read_new(self) -> tuple[Loaded, str | None]:
-        new = read(Options(config_file=self.file, config_id=self.config_id))
-        return new, reload_refusal(new)
+    def start(self, text: str | None = None) -> None:
+        """Begin again like a new daemon, perhaps with another file."""
+        file = self.directory / "keepalived.conf"
+        if text is not None:
+            file.write_text(text)
+        options = Options(config_file=str(file), config_id="host")
+        workers = Mock(read_snapshot=AsyncMock(return_value=None))
+        workers.configure.side_effect = lambda config, done: done(())
+        self.status = Mock(dropped={}, server_changes=(), unsaved=None)
+        parts = {name: Mock() for name in ("history", "service_manager", "configured")}
+        parts |= {"jobs": Jobs(lambda: False), "workers": workers, "status": self.status, "config_id": "host"}
+        again = partial(read, options, None)
+        super().__init__(again(), again, str(file), "pid", str(self.directory), Mock(), **parts)
+        self.files_answer = AsyncMock(return_value=None)  # it would fork
+        self.read_overrides()
 
-    async def change(self, edit: Callable[[Config], Config]) -> Result:
-        self.config = edit(self.config)
-        return Result(True)
-
-    def log(self, level: Level, text: str) -> None:
-        """Not tested here."""
-
-    def command(self, action: str, server: str, weight: int | None = None) -> Any:
-        wishes = {"action": action, "server": server, "weight": weight, "save": True}
+    def command(self, action: str, server: str, weight: int | None = None, *, save: bool = True) -> Any:
+        wishes = {"action": action, "server": server, "weight": weight, "save": save}
         if action == "add":
             wishes["virtual_server"] = "192.0.2.10:80"
         return asyncio.run(run(self, wishes))  # type: ignore[arg-type]

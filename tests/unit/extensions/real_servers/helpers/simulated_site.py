@@ -279,10 +279,11 @@ class SimulatedSite:
         wait: int = 0,
         limit: str | None = None,
         unless_last: bool = True,
+        force: bool = False,
     ) -> tuple[int, str]:
         """Return the exit status and the output."""
         where = {"virtual_server": limit, "wait": wait * SECOND or None, "socket": director, "netns": None}
-        return await self._run_program(lambda: drain_cli.drain(server, unless_last=unless_last, **where))
+        return await self._run_program(lambda: drain_cli.drain(server, unless_last=unless_last, force=force, **where))
 
     async def undrain(
         self, director: SimulatedSupervisor, server: str, *, wait: int = 0, limit: str | None = None

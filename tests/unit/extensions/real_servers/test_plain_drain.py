@@ -1,0 +1,124 @@
+"""A plain `drain` keeps the last server of a pool, on simulated directors."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.unit.core.lvs.helpers.samples import Driver
+from tests.unit.extensions.real_servers.helpers.simulated_site import VIP, A, B, SimulatedSite, pool
+
+WEB = pool(A, B)
+ON_EACH_DIRECTOR = pytest.mark.parametrize("where", [0, 1], ids=["master", "backup"])
+PLAIN = {"unless_last": False}
+
+
+@pytest.fixture
+def play(monkeypatch: pytest.MonkeyPatch):
+    """A decorator that plays a story at once. The story gets the site and its directors."""
+
+    def with_site(text: str = WEB, **options: int):
+        site = SimulatedSite(monkeypatch, text, **options)
+        return lambda story: site.run(story(site, *site.directors))
+
+    return with_site
+
+
+@ON_EACH_DIRECTOR
+@pytest.mark.parametrize("shares", [True, False])
+@pytest.mark.parametrize("other", ["down", "drained"])
+def test_the_last_server_needs_force(play, where: int, shares: bool, other: str) -> None:
+    @play()
+    async def _(site, *directors):
+        director = directors[where]
+        director.shares_drains = shares
+        if other == "down":
+            site.dead.add(B)
+        else:
+            assert (await site.drain(director, B, **PLAIN))[0] == 0
+        await site.settle()
+        status, said = await site.drain(director, A, **PLAIN)
+        assert status == 1
+        assert f"takes new connections: {B}:80 is {other}. Nothing was changed" in said
+        assert "add --force" in said
+        await site.settle()
+        assert [each.waiting_orders() for each in directors] == [set(), set()]
+        assert not site.emptied
+        assert (await site.drain(director, A, force=True, **PLAIN))[0] == 0
+        assert (A, 80) in director.drained()
+
+
+@ON_EACH_DIRECTOR
+@pytest.mark.parametrize(
+    ("text", "dead", "status"),
+    [
+        pytest.param(pool(A), (), 0, id="single server"),
+        pytest.param(WEB, (A, B), 0, id="all are down"),
+        pytest.param(pool(A, B, lines="sorry_server 10.0.0.9 80"), (B,), 0, id="sorry server"),
+        pytest.param(pool(A, B, lines=f"sorry_server {A} 80"), (B,), 1, id="it is the sorry server"),
+        pytest.param(pool(A, B, lines="sorry_server 10.0.0.9 80") + pool(A, B, port=443), (B,), 1, id="second pool"),
+    ],
+)
+def test_pools(play, where: int, text: str, dead: tuple[str, ...], status: int) -> None:
+    @play(text)
+    async def _(site, *directors):
+        site.dead.update(dead)
+        await site.settle()
+        assert (await site.drain(directors[where], A, **PLAIN))[0] == status
+        assert ((A, 80) in directors[where].drained()) is (status == 0)
+
+
+@pytest.mark.parametrize(("blind", "status"), [(0, 1), (1, 0)], ids=["master", "backup"])
+def test_the_view_of_the_master_counts(play, blind: int, status: int) -> None:
+    @play()
+    async def _(site, master, backup):
+        site.directors[blind].unreachable.add(B)
+        await site.settle()
+        assert (await site.drain(backup, A, **PLAIN))[0] == status
+        assert master.drained() == (set() if status else {(A, 80)})
+        assert not site.emptied
+
+
+@pytest.mark.parametrize("silence", ["link", "worker", "master's worker"])
+def test_only_a_fact_refuses(play, silence: str) -> None:
+    @play()
+    async def _(site, master, backup):
+        backup.is_connected = silence != "link"
+        backup.answers, master.answers = silence != "worker", silence != "master's worker"
+        await site.drain(backup, A, **PLAIN)
+        assert backup.drained() == {(A, 80)}
+        assert (await site.drain(backup, B, **PLAIN))[0] == 1, "it is the last one, whatever its health is"
+        assert backup.drained() == {(A, 80)}
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_of_two_commands_at_once_one_is_refused(play, seed: int) -> None:
+    @play(seed=seed)
+    async def _(site, master, backup):
+        results = await asyncio.gather(site.drain(master, A, **PLAIN), site.drain(backup, B, **PLAIN))
+        await site.settle()
+        assert sorted(status for status, _ in results) == [0, 1]
+        assert master.drained() == backup.drained() == {(B if results[0][0] else A, 80)}
+
+
+@pytest.mark.parametrize("is_repaired", [False, True])
+def test_after_a_start_a_waiting_order_waits_for_the_checks(play, is_repaired: bool) -> None:
+    @play()
+    async def _(site, master, backup):
+        site.dead.add(B)
+        await site.settle()
+        await site.drain(backup, A, force=True, **PLAIN)
+        assert master.waiting_orders() == {f"{A}:80"}
+        if is_repaired:
+            site.dead.clear()
+        # A new worker counts each server as up. Its first checks come later, and their success is no new status.
+        run_checks, master.run_checks = master.run_checks, lambda: None
+        master.driver = Driver(master.config, table={})
+        master.shared.status_changed()
+        await site.settle()
+        assert master.serving() == {f"{VIP}:80": {A, B}}
+        master.shared.status_changed = lambda: None
+        master.run_checks = run_checks
+        await site.settle()
+        assert master.serving() == {f"{VIP}:80": {B if is_repaired else A}}
