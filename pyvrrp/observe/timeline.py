@@ -11,9 +11,10 @@ from operator import attrgetter
 from typing import Final, TypeVar
 
 from pyvrrp.core.notes import Kind
-from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, reason_of
+from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, sentence_of
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.net import is_address
+from pyvrrp.observe.causes import describe_as_cause
 from pyvrrp.observe.events import Event, public_event, read_event
 from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_changes, read_known_directors, saved_at
 from pyvrrp.observe.others import own_addresses
@@ -33,7 +34,7 @@ _DAY: Final[Micros] = 24 * 60 * MINUTE
 _KILLED: Final = "pyvrrpd was killed"
 _STAYED: Final = "no other director had taken over"
 """In the cause of a takeover: since the end of a worker that was MASTER, the addresses have stayed here."""
-_FIRST: Final = reason_of(Cause.MASTER_DOWN, NONE_HEARD)
+_FIRST: Final = sentence_of(Cause.MASTER_DOWN, NONE_HEARD)
 """The cause of a takeover without a master before it."""
 _ELECTION: Final[Micros] = 5 * SECOND
 """A BACKUP that hears no master usually takes over in this time."""
@@ -275,11 +276,16 @@ def _silent_since(event: Event) -> Micros | None:
     return None if found is None or event.state != MASTER else event.at - round(float(found[1] or 0) * SECOND)
 
 
+def _is_failover(event: Event) -> bool:
+    """Events of 0.15.0 and earlier have the value of the cause instead of its sentence."""
+    return Cause.FAILOVER in event.causes or "".join(event.causes[:1]).startswith(sentence_of(Cause.FAILOVER))
+
+
 def _vacancies(track: _Track) -> Iterator[tuple[Micros, Micros]]:
     """The times in which this director was BACKUP and heard no master."""
     for event, following in zip(track.changes, [*track.changes[1:], None], strict=True):
         end = track.last if following is None else following.at
-        if event.state == "BACKUP" and Cause.FAILOVER in event.causes:
+        if event.state == "BACKUP" and _is_failover(event):
             yield event.at, end
         elif event.state == "BACKUP" and following is not None and following.state == MASTER:
             silent = event.at if _FIRST in following.causes else _silent_since(following) or end
@@ -319,7 +325,7 @@ def _causes(tracks: Sequence[_Track]) -> dict[Micros, tuple[str, ...]]:
     end: Event | None = None
     why_ended: tuple[str, ...] = ()
     for event, director in changes:
-        why = f"{director}: {event.text}", *event.causes
+        why = describe_as_cause(event.kind, director, event.text), *event.causes
         if event.state != MASTER:
             found[event.at] = why
             if event.text.startswith(f"{MASTER} to "):

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from pyvrrp.observe.causes import describe_causes
 from pyvrrp.observe.layout import Line, Piece, Style, flow, words
 from pyvrrp.observe.timeline import MASTER, OFF, AddressHistory, Ownership, StateSpan, Timeline
 from pyvrrp.sentences import listing
@@ -88,7 +87,7 @@ def _changes(
         if owned.begin > timeline.begin:
             text, style = describe(owned, history.title, is_over=owned.end < timeline.end)
             lines += flow([Piece(clock(owned.begin)), *words(text, style)], width, 0)
-            for cause in describe_causes(owned.causes):
+            for cause in owned.causes:
                 lines += flow(words(f"because {cause}"), width, 4)
     return lines
 

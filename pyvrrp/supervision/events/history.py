@@ -19,6 +19,7 @@ from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, Call
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
+from pyvrrp.observe.causes import chain_of_causes
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, FailoverTestSnapshot
 from pyvrrp.observe.events import (
@@ -240,13 +241,12 @@ class EventWriter:
     def _event(self, note: Note, at: Micros, to_epoch: Micros, names: Mapping[str, tuple[str, ...]]) -> Event:
         """Make an event of a note, with the whole chain of causes."""
         cause = self._find_cause(note, at)
-        chain = () if cause is None else (f"{cause.subject}: {cause.text}".removeprefix(": "), *cause.causes)
         event = Event(
             at=at + to_epoch,
             kind=note.kind.value,
             subject=note.subject,
             text=note.text,
-            causes=(*((note.why,) if note.why else ()), *chain),
+            causes=chain_of_causes(note.why, cause),
             state=note.state,
             names=(*note.names, *names.get(note.subject, ())),
             is_public=is_public(note) and (cause is None or cause.is_public),

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Final, assert_never
 
 from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.notes import Kind, Level, Log, Note
-from pyvrrp.core.vrrp.conditions import FAULTS
 from pyvrrp.core.vrrp.messages import (
     Action,
     ReportAction,
@@ -21,7 +20,7 @@ from pyvrrp.core.vrrp.messages import (
     ReportReplaced,
     ReportTransition,
 )
-from pyvrrp.core.vrrp.snapshot import Cause, Transition, VrrpSnapshot, reason_as_sentence
+from pyvrrp.core.vrrp.snapshot import Cause, Transition, VrrpSnapshot, sentence_of
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
 from pyvrrp.workers.vrrp.needed_parts import needs_notifications
@@ -44,8 +43,6 @@ _CAUSES: Final[Mapping[Cause, tuple[tuple[Kind, str], ...]]] = {
     Cause.STOPPED: ((Kind.DAEMON, ""),),
 }
 _BY_PRIORITY: Final = frozenset((Cause.HIGHER, Cause.PREEMPTED, Cause.LOST_TIE))
-_TRACKED: Final = frozenset(FAULTS.values()) - {Cause.TRACKED_INTERFACE}
-"""Causes whose details begin with the name of the tracker."""
 
 
 class Reports:
@@ -207,7 +204,7 @@ class Reports:
     def _log_transition(self, transition: Transition) -> None:
         """Log the reason, then keepalived's line."""
         name, old, new = transition.instance, transition.old, transition.new
-        self._worker.log(Level.INFO, f"({name}) {reason_as_sentence(transition.reason)}")
+        self._worker.log(Level.INFO, f"({name}) {sentence_of(transition.cause, transition.detail)}")
         suffix = " (init)" if old == State.INIT.name and new == State.BACKUP.name else ""
         self._worker.log(Level.NOTICE, f"({name}) Entering {new} STATE{suffix}")
 
@@ -229,15 +226,13 @@ def note_of(transition: Transition) -> Note:
         after = _CAUSES[cause]
     elif cause is Cause.GROUP:
         after = ((Kind.STATE, transition.detail),)
-    elif cause in _TRACKED:
-        after = ((Kind.TRACKER, transition.detail.partition(" ")[0].removesuffix(":")),)
     else:
         after = ((Kind.PRIORITY, name),) if cause in _BY_PRIORITY else ()
     return Note(
         kind=Kind.STATE,
         subject=name,
         text=f"{transition.old} to {transition.new}",
-        why=transition.reason,
+        why=sentence_of(cause, transition.detail),
         after=after,
         state=transition.new,
         at=transition.at,

@@ -311,6 +311,8 @@ class Trackers:
         if value != before:
             state = str(value) if kind is Tracker.FILE else TRACKER_STATES[kind][bool(value)]
             text = f"{kind.value.removeprefix('track_')} {'is now ' if kind is Tracker.FILE else ''}{state}"
+            if kind is Tracker.SCRIPT and detail.startswith(("exit status", "signal")):
+                detail = f"the script ended with {detail}"
             self._happened(Note(kind=Kind.TRACKER, subject=name, text=text, why=detail, state=state))
 
     def _tracked(self, kind: Tracker) -> frozenset[str]:

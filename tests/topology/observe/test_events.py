@@ -59,19 +59,18 @@ def test_an_event_shows_its_causes(lab: Lab, tmp_path: Path) -> None:
     assert [event["text"] for event in states] == ["INIT to BACKUP", "BACKUP to MASTER", "MASTER to BACKUP"]
     because = states[-1]["causes"]
     assert because[:-1] == [
-        "advertisement of higher priority: 192.0.2.2, priority 100",
-        "VI_1: priority 150 to 50",
-        "track_script fit fails -100",
-        "fit: script fails",
+        "there was an advertisement of higher priority: 192.0.2.2, priority 100",
+        "the priority of VI_1 changed from 150 to 50",
+        "a tracker lowers the priority by 100: track_script fit fails",
     ]
-    assert because[-1].startswith("exit status 3 after")
+    assert because[-1].startswith("the script ended with exit status 3 after")
 
     def last_quorum() -> dict[str, Any]:
         return [{}, *(event for event in events(daemon, VIP) if event["kind"] == "quorum")][-1]
 
     lab.until(lambda: last_quorum().get("state") == "DOWN", what="the first check fails")
     quorum = last_quorum()
-    assert quorum["causes"][1] == f"192.0.2.1:81: DOWN in the pool of {VIP}:80"
+    assert quorum["causes"][1] == f"192.0.2.1:81 went DOWN in the pool of {VIP}:80"
     assert "connection refused" in quorum["causes"][2]
 
 
@@ -117,7 +116,7 @@ def test_changes_by_a_reload_stand_between_its_beginning_and_its_end(lab: Lab) -
     begin, end = texts.index("reload begins"), texts.index("reload complete")
     (change,) = (place for place, event in enumerate(found) if event["kind"] == "priority")
     assert begin < change < end
-    assert "reload begins" in found[change]["causes"]
+    assert "a reload began" in found[change]["causes"]
 
 
 def test_the_daemon_works_with_a_full_disk(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -4,86 +4,60 @@ import re
 
 import pytest
 
-from pyvrrp.core.vrrp.snapshot import Cause, reason_as_sentence
-from pyvrrp.observe.causes import describe_causes
+from pyvrrp.core.notes import Kind
+from pyvrrp.core.vrrp.snapshot import TEST_OVER, Cause, sentence_of
+from pyvrrp.observe.causes import chain_of_causes, describe_as_cause
+from pyvrrp.observe.events import Event
 
-HANDOVER = "MASTER to BACKUP"
-LOWERED = "priority 150 to 50"
-EXIT = "exit status 3 after 0.046 s"
+FAILOVER = "an operator ran pyvrrp failover"
+EXIT = "the script ended with exit status 3"
+SCRIPT = Event(at=0, kind=Kind.TRACKER, subject="fit", text="script fails", causes=(EXIT,))
 
 
 @pytest.mark.parametrize("cause", Cause)
 def test_each_reason_for_a_change_of_state_has_a_subject(cause):
-    sentence = reason_as_sentence(f"{cause}: a detail")
-    assert re.fullmatch(r"(the|there|this|an?|our) \S+ .+: a detail", sentence)
+    assert re.fullmatch(r"(the|there|this|an?|our) \S+ .+: a detail", sentence_of(cause, "a detail"))
+
+
+def test_no_operator_has_ended_a_test():
+    assert sentence_of(Cause.FAILOVER, TEST_OVER) == "the failover test is over"
 
 
 @pytest.mark.parametrize(
-    ("effect", "causes", "sentences"),
+    ("kind", "subject", "text", "sentence"),
     [
-        ("BACKUP to MASTER", ["pyvrrp failover: the test is over"], ["the failover test is over"]),
-        ("INIT to BACKUP", ["startup"], ["the instance has started"]),
-        (HANDOVER, ["pyvrrp failover", "pyvrrp failover web --force"], ["an operator ran pyvrrp failover web --force"]),
-        (LOWERED, ["pyvrrp failover -99", "pyvrrp failover web"], ["an operator ran pyvrrp failover web"]),
-        (LOWERED, ["pyvrrp failover -99"], ["an operator ran pyvrrp failover, which lowers the priority by 99"]),
-        (
-            "priority 1 to 101",
-            ["pyvrrp failover --test +1", "pyvrrp failover web --test"],
-            ["an operator ran pyvrrp failover web --test"],
-        ),
-        (
-            HANDOVER,
-            [
-                "advertisement of higher priority: 192.0.2.2, priority 100",
-                f"web: {LOWERED}",
-                "track_script fit fails -100",
-                "fit: script fails",
-                EXIT,
-            ],
-            [
-                "there was an advertisement of higher priority: 192.0.2.2, priority 100",
-                "the priority of web changed from 150 to 50",
-                "track_script fit fails, which lowers the priority by 100",
-                f"the script ended with {EXIT}",
-            ],
-        ),
-        (
-            "MASTER to FAULT",
-            [
-                "sync group: web",
-                "web: MASTER to FAULT",
-                f"tracked script failed: fit: {EXIT}",
-                "fit: script fails",
-                EXIT,
-            ],
-            [
-                "the instance follows its sync group: web",
-                "web changed from MASTER to FAULT",
-                f"a tracked script failed: fit: {EXIT}",
-            ],
-        ),
-        (
-            LOWERED,
-            ["track_interface eth1 down -106, track_file load 3 x 2 +6"],
-            [
-                (
-                    "track_interface eth1 is down, which lowers the priority by 106;"
-                    " track_file load has the value 3 and the weight 2, which raises the priority by 6"
-                )
-            ],
-        ),
-        (LOWERED, ["load: file is now -5"], ["the file load is now -5"]),
-        ("priority 50 to 150", ["web: unit active"], ["the unit web is active"]),
-        ("has lost its quorum", ["10.0.0.1:80: DOWN in the pool of A"], ["10.0.0.1:80 went DOWN in the pool of A"]),
-        ("UP", ["pyvrrp server add 10.0.0.1:80 --to A"], ["an operator ran pyvrrp server add 10.0.0.1:80 --to A"]),
+        (Kind.STATE, "web", "MASTER to FAULT", "web changed from MASTER to FAULT"),
+        (Kind.PRIORITY, "web", "priority 150 to 50", "the priority of web changed from 150 to 50"),
+        (Kind.TRACKER, "load", "file is now -5", "the file load is now -5"),
+        (Kind.TRACKER, "nginx", "process does not run", "the process nginx does not run"),
+        (Kind.TRACKER, "web", "unit not active", "the unit web is not active"),
+        (Kind.TRACKER, "peer", "bfd down", "the BFD session peer is down"),
+        (Kind.SERVER, "10.0.0.1:80", "DOWN in the pool of A", "10.0.0.1:80 went DOWN in the pool of A"),
+        (Kind.QUORUM, "A", "has lost its quorum", "A: has lost its quorum"),
+        (Kind.WORKER, "vrrp", "worker was killed", "the vrrp worker was killed"),
+        (Kind.RELOAD, "", "reload begins", "a reload began"),
+        (Kind.COMMAND, "", "pyvrrp server add 10.0.0.1:80", "an operator ran pyvrrp server add 10.0.0.1:80"),
+        (Kind.COMMAND, "", "pyvrrp failover: refused", "the daemon refused pyvrrp failover"),
+        (Kind.DAEMON, "", "pyvrrpd stops", "pyvrrpd stops"),
     ],
 )
-def test_a_chain_of_causes(effect, causes, sentences):
-    assert describe_causes(causes, effect) == sentences
+def test_an_event_as_the_cause_of_another_one(kind, subject, text, sentence):
+    assert describe_as_cause(kind, subject, text) == sentence
 
 
 @pytest.mark.parametrize(
-    "cause", ["pyvrrp resume was run", "pyvrrp failover is in effect for web", "the clock is off by -5", r"a \1 b"]
+    ("why", "earlier", "chain"),
+    [
+        ("", None, ()),
+        (FAILOVER, None, (FAILOVER,)),
+        (FAILOVER, "pyvrrp failover web --force", (f"{FAILOVER} web --force",)),
+        (FAILOVER, "pyvrrp drain web", (FAILOVER, "an operator ran pyvrrp drain web")),
+        ("", SCRIPT, ("the script fit fails", EXIT)),
+        ("track_script fit fails", SCRIPT, ("track_script fit fails", EXIT)),
+        ("track_script fitter fails", SCRIPT, ("track_script fitter fails", "the script fit fails", EXIT)),
+    ],
 )
-def test_a_sentence_stays(cause):
-    assert describe_causes([cause], "failover test failed") == [cause]
+def test_a_chain_has_each_cause_once(why, earlier, chain):
+    if isinstance(earlier, str):
+        earlier = Event(at=0, kind=Kind.COMMAND, subject="", text=earlier)
+    assert chain_of_causes(why, earlier) == chain

@@ -19,7 +19,7 @@ from tests.unit.observe.helpers.example_status import EPOCH
 from tests.unit.observe.helpers.samples import ALONE, change
 
 B = "192.0.2.2"
-SILENT = "no advertisement from the master: the last one came 3.61 s before, from 192.0.2.1 (priority 100)"
+SILENT = "there was no advertisement from the master: the last one came 3.61 s before, from 192.0.2.1 (priority 100)"
 
 
 def drawn(here: list[Event], there: list[Event], lost: float | None = None) -> Timeline:
@@ -44,25 +44,38 @@ def test_a_planned_takeover_has_no_gap() -> None:
 
 @pytest.mark.parametrize("has_returned", [False, True])
 def test_after_a_power_loss_the_events_of_the_other_director_fill_the_gap(has_returned: bool) -> None:
-    there = [change(1, "BACKUP"), change(53.61, "MASTER", SILENT)]
+    there = [change(1, "BACKUP"), replace(change(53.61, "MASTER", SILENT), text="BACKUP to MASTER")]
     here = [change(1, "MASTER")]
     if has_returned:
         here += [change(80, "STOP", "pyvrrpd was killed"), change(80.01, "BACKUP")]
         found = drawn(here, there)
         assert owners(found) == [(1, HERE), (50, ""), (53.61, B)]
         assert found.histories[0].owners[1].causes == (SILENT,)
-        assert found.histories[0].owners[2].causes == (f"{B}: to MASTER", SILENT)
+        assert found.histories[0].owners[2].causes == (f"{B} changed from BACKUP to MASTER", SILENT)
     else:  # the view of the other one
         found = make_timeline({HERE: there, "192.0.2.1": here}, EPOCH, EPOCH + 100 * SECOND)
         assert owners(found) == [(1, "192.0.2.1"), (50, ""), (53.61, HERE)]
+
+
+@pytest.mark.parametrize("cause", ["an operator ran pyvrrp failover web --force", "pyvrrp failover"])
+def test_nobody_has_the_addresses_after_a_failover_without_a_backup(cause: str) -> None:
+    """0.15.0 has stored the second wording."""
+    found = drawn([change(1, "MASTER"), change(50, "BACKUP", cause)], [change(1, "STOP")])
+    assert owners(found) == [(1, HERE), (50, "")]
 
 
 def test_the_cause_of_a_takeover_is_what_happened_on_the_master() -> None:
     here, there = [change(1, "MASTER"), change(50, "FAULT", "tracked script failed: web")], [change(1, "BACKUP")]
     here[1] = replace(here[1], text="MASTER to FAULT")
     stopped = "the master stopped (priority 0): 192.0.2.1"
-    found = drawn(here, [*there, change(50.05, "MASTER", stopped)]).histories[0].owners[-1]
-    assert found.causes == (f"{B}: to MASTER", stopped, f"{HERE}: MASTER to FAULT", "tracked script failed: web")
+    takeover = replace(change(50.05, "MASTER", stopped), text="BACKUP to MASTER")
+    found = drawn(here, [*there, takeover]).histories[0].owners[-1]
+    assert found.causes == (
+        f"{B} changed from BACKUP to MASTER",
+        stopped,
+        f"{HERE} changed from MASTER to FAULT",
+        "tracked script failed: web",
+    )
 
 
 def test_a_master_that_stops_has_no_time_to_report_it() -> None:
@@ -186,7 +199,11 @@ def test_a_reload_changes_names_and_addresses_at_once() -> None:
 
 
 def test_it_can_be_read_in_a_terminal() -> None:
-    there = [change(1, "BACKUP"), change(53.61, "MASTER", SILENT), change(90, "FAULT", "eth0 is down")]
+    there = [
+        change(1, "BACKUP"),
+        change(53.61, "MASTER", SILENT),
+        replace(change(90, "FAULT", "eth0 is down"), text="MASTER to FAULT"),
+    ]
     here = [change(1, "MASTER", names=("192.0.2.10",)), change(80, "STOP", "pyvrrpd was killed")]
     text = plain(view(drawn(here, there), lambda at: f"{(at - EPOCH) / SECOND:g}", 50))
     assert text.splitlines()[:6] == [
@@ -197,9 +214,12 @@ def test_it_can_be_read_in_a_terminal() -> None:
         "  192.0.2.2     ..................############xxxx",
         "                                 !            !!!!",
     ]
-    assert f"50 nobody had 192.0.2.10 for 3.61 s\n    because there was {SILENT[:20]}" in text
+    assert f"50 nobody had 192.0.2.10 for 3.61 s\n    because {SILENT[:20]}" in text
     assert "53.61 192.0.2.2 had 192.0.2.10 for 36.39 s\n" in text
-    assert "90 nobody has 192.0.2.10\n    because 192.0.2.2: to FAULT\n    because eth0 is down\n" in text
+    assert (
+        "90 nobody has 192.0.2.10\n    because 192.0.2.2 changed from MASTER to FAULT\n    because eth0 is down\n"
+        in text
+    )
 
 
 @pytest.mark.parametrize("seconds", ["1.2.3", ".", "9" * 400])

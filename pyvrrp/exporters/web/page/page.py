@@ -15,7 +15,6 @@ from pyvrrp.observe import (
     lost_networks,  # noqa: F401  # the status imports it late, when this process has no rights
     view_vrrp,
 )
-from pyvrrp.observe.causes import describe_causes
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.layout import Column, Piece, Row, Style, Table
 from pyvrrp.observe.status import Status
@@ -39,7 +38,7 @@ def last_events(events: Sequence[Event]) -> Html:
 
 def _item(event: Event) -> Html:
     merged = f" (the last of {event.times} similar events)" if event.times > 1 else ""
-    causes = (tag("div", f"because {cause}", class_="faint") for cause in describe_causes(event.causes, event.text))
+    causes = (tag("div", f"because {cause}", class_="faint") for cause in event.causes)
     return tag(
         "li",
         tag("time", local_time(event.at).partition(".")[0]),

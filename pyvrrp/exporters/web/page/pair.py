@@ -7,7 +7,6 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from pyvrrp.exporters.web.page.html import Html, tag
-from pyvrrp.observe.causes import describe_causes
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherDirector
 from pyvrrp.observe.status import Status
@@ -113,7 +112,7 @@ def _bar(begin: Micros, end: Micros, timeline: Timeline, style: Style, title: st
 
 def _change(owned: Ownership, history: AddressHistory, timeline: Timeline) -> Html:
     text, style = describe(owned, history.title, is_over=owned.end < timeline.end)
-    causes = (tag("div", f"because {cause}", class_="faint") for cause in describe_causes(owned.causes))
+    causes = (tag("div", f"because {cause}", class_="faint") for cause in owned.causes)
     number = {0: "nobody", 1: "one director"}.get(len(owned.owners), "two directors")
     badge = tag("span", number, class_=f"badge {'good' if style is not Style.BAD else 'bad'}")
     return tag("li", tag("time", local_time(owned.begin).partition(".")[0]), badge, tag("div", text, *causes))

@@ -83,10 +83,9 @@ def test_causes_are_found_among_the_notes_of_all_workers(tmp_path: Path) -> None
     )
     assert [event.subject for event in events] == ["", "web", "db"]
     assert events[-1].causes == (
-        "sync group: web",
-        "web: MASTER to BACKUP",
-        "pyvrrp failover",
-        "pyvrrp failover web",
+        "the instance follows its sync group: web",
+        "web changed from MASTER to BACKUP",
+        "an operator ran pyvrrp failover web",
     )
     assert events[-1].names == ("G",)
 
@@ -95,7 +94,7 @@ def test_an_instance_that_follows_another_at_the_same_time_comes_after_it(tmp_pa
     now = time.monotonic_ns() // 1000
     events = written(tmp_path, transition("db", Cause.GROUP, now, "web"), transition("web", Cause.NO_PEER, now))
     assert [event.subject for event in events] == ["web", "db"]
-    assert events[-1].causes[1] == "web: MASTER to BACKUP"
+    assert events[-1].causes[1] == "web changed from MASTER to BACKUP"
 
 
 def test_only_elections_follow_from_a_priority(tmp_path: Path) -> None:
@@ -103,7 +102,7 @@ def test_only_elections_follow_from_a_priority(tmp_path: Path) -> None:
     priority = Note(kind=Kind.PRIORITY, subject="web", text="priority 100 to 50", at=now)
     for cause, is_election in ((Cause.PREEMPTED, True), (Cause.INTERFACE_DOWN, False), (Cause.RECOVERED, False)):
         causes = written(tmp_path, priority, transition("web", cause, now + 1))[-1].causes
-        assert ("web: priority 100 to 50" in causes) is is_election
+        assert ("the priority of web changed from 100 to 50" in causes) is is_election
 
 
 def test_a_priority_explains_one_election_at_most(tmp_path: Path) -> None:
@@ -117,7 +116,7 @@ def test_a_priority_explains_one_election_at_most(tmp_path: Path) -> None:
     again = replace(won, at=now + 2)
     for notes, is_cause in (((higher, lost), False), ((higher, won), True), ((higher, won, again), False)):
         causes = written(tmp_path, *notes)[-1].causes
-        assert ("web: priority 70 to 100" in causes) is is_cause
+        assert ("the priority of web changed from 70 to 100" in causes) is is_cause
 
 
 def test_nobody_waits_for_a_disk_that_does_not_answer(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -142,21 +141,23 @@ def test_a_clock_that_is_set_back_makes_no_causes(tmp_path: Path, monkeypatch: p
     monkeypatch.setattr(time, "time_ns", lambda: hour_ago)
     history.add([transition("web", Cause.FAILOVER, now + 10 * MINUTE)])
     history.close()
-    assert last_events(str(tmp_path), 1)[0].causes == ("pyvrrp failover",)
+    assert last_events(str(tmp_path), 1)[0].causes == ("an operator ran pyvrrp failover",)
 
 
 def test_old_events_are_not_causes(tmp_path: Path) -> None:
     now = time.monotonic_ns() // 1000
     priority = Note(kind=Kind.PRIORITY, subject="web", text="priority 100 to 50", at=now - MINUTE - SECOND)
     late = transition("web", Cause.PREEMPTED, now, "192.0.2.2, priority 90")
-    assert written(tmp_path, priority, late)[-1].causes == ("advertisement of higher priority: 192.0.2.2, priority 90",)
+    assert written(tmp_path, priority, late)[-1].causes == (
+        "there was an advertisement of higher priority: 192.0.2.2, priority 90",
+    )
 
 
 def test_a_tracker_is_the_cause_of_a_fault(tmp_path: Path) -> None:
     now = time.monotonic_ns() // 1000
     script = Note(kind=Kind.TRACKER, subject="fit", text="script fails", why="exit status 3", at=now)
     fault = transition("web", Cause.TRACKED_SCRIPT, now + 1, "fit: exit status 3")
-    assert written(tmp_path, fault, script)[-1].causes[1:] == ("fit: script fails", "exit status 3")
+    assert written(tmp_path, fault, script)[-1].causes == ("a tracked script failed: fit: exit status 3",)
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,14 @@ from tests.unit.observe.helpers.example_status import DEAD, EPOCH, EXAMPLE_STATU
 from tests.unit.observe.helpers.samples import change
 
 EVENTS = (
-    Event(at=EPOCH, kind="tracker", subject="fit", text="script fails", causes=("exit status 3",), state="fails"),
+    Event(
+        at=EPOCH,
+        kind="tracker",
+        subject="fit",
+        text="script fails",
+        causes=("the script ended with exit status 3",),
+        state="fails",
+    ),
     Event(at=EPOCH + SECOND, kind="state", subject="web", text="MASTER to BACKUP", state="BACKUP", times=7),
     Event(at=EPOCH + 2 * SECOND, kind="daemon", subject="", text="pyvrrpd stops"),
 )
