@@ -3,6 +3,7 @@
 - `command`: `pyvrrp failover` and `pyvrrp resume`
 - `drain_command`: both with `--drain`; the drain then continues in `extensions.director_drain`
 - `drain_timeout`: a drain at a stop and before a preemption
+- `auto_resume`: ends the maintenance if only this director can serve
 - `last_resort`: hands over again after this director has been master as a last resort
 
 `cli.failover` and `cli.failover_drain` print the results. `tools.diagnosis.failover` has what `doctor` says about a
