@@ -66,7 +66,7 @@ from pyvrrp.observe.status import DrainSnapshot, Status
 from pyvrrp.reload_plan.plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
 from pyvrrp.reload_plan.repairs import wait_for_restored
 from pyvrrp.runtime.options import DEFAULT_CONFIG
-from pyvrrp.supervision.command_names import ALLOW_DATABASE, name_problem
+from pyvrrp.supervision.command_names import ALLOW_STORED_DATA, name_problem
 from pyvrrp.supervision.configuration import format_problem
 from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.tools.compressed import open_input
@@ -320,7 +320,7 @@ def failover_test(
     """
     timeout, drain = _micros("timeout", timeout), _micros("drain", drain)
     _check("failover-test", {"name": name, "ports": ports, "timeout": timeout, "check": check, "drain": drain})
-    _check("failover", {"name": name, "force": force, ALLOW_DATABASE: allow_database})
+    _check("failover", {"name": name, "force": force, ALLOW_STORED_DATA: allow_database})
     if check is not None and not check.strip():
         raise RefusedError("the check is empty. Nothing was changed")
     daemon = _find_to_change(socket, netns, part=OVERVIEW)
@@ -334,7 +334,7 @@ def failover_test(
         check=check,
         drain=drain,
         force=force,
-        allow_database=allow_database,
+        allow_stored_data=allow_database,
     )
 
 
@@ -379,9 +379,9 @@ def wait_for_drain(name: str, *, socket: StrPath | None = None, netns: str | Non
     return None
 
 
-def _with_drain(arguments: dict[str, Any], drain: Micros | timedelta | None, allow_database: bool) -> dict[str, Any]:
-    if allow_database is not False:  # `_check` refuses a value of another type
-        arguments = {**arguments, ALLOW_DATABASE: allow_database}
+def _with_drain(arguments: dict[str, Any], drain: Micros | timedelta | None, allow_stored_data: bool) -> dict[str, Any]:
+    if allow_stored_data is not False:  # `_check` refuses a value of another type
+        arguments = {**arguments, ALLOW_STORED_DATA: allow_stored_data}
     return arguments if drain is None else {**arguments, "drain": drain}
 
 

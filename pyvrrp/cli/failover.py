@@ -20,7 +20,7 @@ from pyvrrp.observe.failover_report import MAX_TIMEOUT, Ending, PortRow, parse_n
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
-from pyvrrp.supervision.command_names import ALLOW_DATABASE, describe_known
+from pyvrrp.supervision.command_names import ALLOW_STORED_DATA, describe_known
 from pyvrrp.time_units import Micros, seconds
 from pyvrrp.tools.failover_client import end_test, run_test
 
@@ -79,7 +79,7 @@ def failover(
     *,
     force: bool = False,
     drain: Micros | None = None,
-    allow_database: bool = False,
+    allow_stored_data: bool = False,
     socket: str | None = None,
     netns: str | None = None,
 ) -> int:
@@ -95,8 +95,8 @@ def failover(
         _warn_of_differences(daemon_to_change(socket=socket, netns=netns, part=DAEMON).status)
     warned = () if drain is None else _warn_of_scripts(name, socket, netns)
     arguments: dict[str, JSON] = {"name": name, "force": force, "drain": drain}
-    if allow_database:
-        arguments[ALLOW_DATABASE] = True
+    if allow_stored_data:
+        arguments[ALLOW_STORED_DATA] = True
     result = call("failover", arguments, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
@@ -161,7 +161,7 @@ def try_failover(
     json_output: bool = False,
     force: bool = False,
     drain: Micros | None = None,
-    allow_database: bool = False,
+    allow_stored_data: bool = False,
     socket: str | None = None,
     netns: str | None = None,
 ) -> int:
@@ -196,7 +196,7 @@ def try_failover(
             check=check,
             drain=drain,
             force=force,
-            allow_database=allow_database,
+            allow_stored_data=allow_stored_data,
         )
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
@@ -230,7 +230,7 @@ def resume(
     name: str | None = None,
     *,
     drain: Micros | None = None,
-    allow_database: bool = False,
+    allow_stored_data: bool = False,
     force: bool = False,
     socket: str | None = None,
     netns: str | None = None,
@@ -243,8 +243,8 @@ def resume(
     arguments: dict[str, JSON] = {"name": name, "drain": drain}
     if force:
         arguments["force"] = True
-    if allow_database:
-        arguments[ALLOW_DATABASE] = True
+    if allow_stored_data:
+        arguments[ALLOW_STORED_DATA] = True
     result = call("resume", arguments, socket=socket, netns=netns)
     ended, drain_id = (result["resumed"], result["drain"]) if isinstance(result, dict) else (result, None)
     say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")

@@ -10,7 +10,7 @@ from pyvrrp.observe.control import BadRequestError
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config
 
-ALLOW_DATABASE: Final = "allow-database"
+ALLOW_STORED_DATA: Final = "allow-database"
 """The argument that lets a failover test or a drain go on in front of stored data (--allow-stored-data)."""
 _LISTED: Final = 20
 """Number of names in a message about an unknown one."""

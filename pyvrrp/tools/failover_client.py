@@ -22,7 +22,7 @@ from pyvrrp.errors import reason_of
 from pyvrrp.observe.codec import JSON, from_json
 from pyvrrp.observe.control import ControlError, run_command
 from pyvrrp.observe.failover_report import CHECK_COMMAND, COMMAND, CheckRun, Report, Stage, check_limit
-from pyvrrp.supervision.command_names import ALLOW_DATABASE
+from pyvrrp.supervision.command_names import ALLOW_STORED_DATA
 from pyvrrp.time_units import Micros
 
 _SILENCE_SECONDS: Final = 60.0
@@ -44,7 +44,7 @@ def run_test(
     check: str | None = None,
     drain: Micros | None = None,
     force: bool = False,
-    allow_database: bool = False,
+    allow_stored_data: bool = False,
 ) -> Report:
     """Run a failover test in the daemon with the control socket `path`. Raises ControlError.
 
@@ -58,8 +58,8 @@ def run_test(
         arguments["timeout"] = timeout
     if drain is not None:
         arguments |= {"drain": drain, "force": force}
-    if allow_database:
-        arguments[ALLOW_DATABASE] = True
+    if allow_stored_data:
+        arguments[ALLOW_STORED_DATA] = True
 
     def send(given: Mapping[str, JSON]) -> JSON:
         return run_command(path, COMMAND, given, _SILENCE_SECONDS)

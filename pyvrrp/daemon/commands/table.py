@@ -179,10 +179,10 @@ async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
 )
 async def _failover_test(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.extensions.failover_test import testing
-    from pyvrrp.extensions.local_services import stored_data as databases
+    from pyvrrp.extensions.local_services import stored_data
 
     if not arguments.get("end"):
-        await databases.check_this_director(daemon.running.config, arguments, databases.TEST)
+        await stored_data.check_this_director(daemon.running.config, arguments, stored_data.TEST)
     return await testing.run(daemon, arguments)
 
 

@@ -28,7 +28,7 @@ from pyvrrp.site.ports import read_own_addresses
 from pyvrrp.site.programs import Kind
 from pyvrrp.site.script_texts import read_script
 from pyvrrp.site.stores import MANUAL, find_signs, read_ports_in_use
-from pyvrrp.supervision.command_names import ALLOW_DATABASE, members_of
+from pyvrrp.supervision.command_names import ALLOW_STORED_DATA, members_of
 from pyvrrp.terminal import printable
 
 if TYPE_CHECKING:
@@ -97,7 +97,7 @@ class _Answer:
 
 async def check_this_director(config: Config, arguments: Mapping[str, JSON], harm: str) -> None:
     """Raise BadRequestError if this director has a sign of stored data, unless the command allows that."""
-    if arguments.get(ALLOW_DATABASE) is not True:
+    if arguments.get(ALLOW_STORED_DATA) is not True:
         name = str(arguments["name"])
         answer = await _search(config, _instances_of(config, name), _named_ports(arguments))
         _refuse_sign(name, "this director", answer, harm)
@@ -114,7 +114,7 @@ def _named_ports(arguments: Mapping[str, JSON]) -> set[int]:
 
 async def check_other_directors(link: Link | None, arguments: Mapping[str, JSON], harm: str) -> None:
     """Raise BadRequestError if a connected director has a sign or does not answer, unless the command allows that."""
-    if link is not None and link.is_configured and arguments.get(ALLOW_DATABASE) is not True:
+    if link is not None and link.is_configured and arguments.get(ALLOW_STORED_DATA) is not True:
         name = str(arguments["name"])
         for director, answer in (await link.stored_data_questions.ask(_instances_of(link.config, name))).items():
             _refuse_sign(name, director, answer, harm)

@@ -28,7 +28,7 @@ from pyvrrp.extensions.local_services.stored_data import (
 )
 from pyvrrp.extensions.peers.other_directors import OtherDirectors, Peer
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.supervision.command_names import ALLOW_DATABASE
+from pyvrrp.supervision.command_names import ALLOW_STORED_DATA
 from pyvrrp.time_units import MINUTE
 from tests.unit.config.helpers.files import source
 from tests.unit.extensions.failover.drain_timeout.helpers.supervisor import MASTER
@@ -112,7 +112,7 @@ async def test_a_command_refuses_before_it_does_anything(command: str, arguments
 
 
 async def test_the_option_allows_the_signs_of_all_directors() -> None:
-    arguments: dict[str, Any] = {"name": "web", ALLOW_DATABASE: True}
+    arguments: dict[str, Any] = {"name": "web", ALLOW_STORED_DATA: True}
     await check_this_director(load(source(PROMOTING)).config, arguments, DRAIN)
     await check_other_directors(master_of(PROMOTING), arguments, DRAIN)
 
@@ -223,7 +223,7 @@ def test_the_option_has_two_names(
     work = Mock(return_value=0)
     monkeypatch.setattr(f"pyvrrp.cli.failover.{function}", work)
     assert CliRunner().invoke(app, [*words.split(), option, "--socket", str(tmp_path / "socket")]).exit_code == 0
-    assert work.call_args.kwargs["allow_database"] is True
+    assert work.call_args.kwargs["allow_stored_data"] is True
 
 
 async def test_a_director_that_accepts_the_question_must_answer(monkeypatch: pytest.MonkeyPatch) -> None:
