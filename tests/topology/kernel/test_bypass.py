@@ -224,3 +224,14 @@ def test_forged_icmp_errors_stop_no_advertisement(site: Site) -> None:
         sender.send(priority)
         until(lambda wanted=priority: wanted in receiver.read(), "it arrives")
         assert not select.select(sender.packets.filenos(), [], [], 0)[0]
+
+
+def test_a_firewall_may_accept_only_tracked_advertisements(site: Site) -> None:
+    """Older versions of firewalld write such rules. So the daemon must never exempt its packets with notrack."""
+    _, receiver = site.pair()
+    receiver.drop("firewall", "input", match="ct state != new")
+    site.deliver(2)
+    site.fill()
+    site.conntrack.is_dropping = False
+    site.deliver(3)
+    assert receiver.host.run("nft", "list", "tables") == "table inet firewall\n"
