@@ -122,6 +122,7 @@ class StatusReader:
         # These import the classes of pools, drains and other directors, which would slow down each start.
         # An import opens a file, and the client may have got the last free descriptor.
         with self._release_descriptors():
+            from pyvrrp.kernel.tables import read_tables
             from pyvrrp.observe.status import Status
             from pyvrrp.site.disabled_ipv6 import find_disabled_ipv6
 
@@ -134,6 +135,7 @@ class StatusReader:
             lvs=None,
             bfd=None,
             disabled_ipv6=find_disabled_ipv6(reading.config),
+            kernel_tables=read_tables(),
             **reports,
         )
         return status_line(status, parts)

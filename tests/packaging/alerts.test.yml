@@ -57,3 +57,20 @@ tests:
       - eval_time: 18m
         expr: 'count by (alertname) (ALERTS{severity="critical", alertstate="firing"})'
         exp_samples: [{labels: '{alertname="VrrpNoMaster"}', value: 1}]
+  - name: the conntrack table fills up, and gets a higher limit
+    interval: 1m
+    input_series:
+      - series: 'pyvrrp_kernel_table_entries{instance="a", table="conntrack", sysctl="net.netfilter.nf_conntrack_max"}'
+        values: "790x9 810x20"
+      - series: 'pyvrrp_kernel_table_limit{instance="a", table="conntrack", sysctl="net.netfilter.nf_conntrack_max"}'
+        values: "1000x19 4000x10"
+    alert_rule_test:
+      - {eval_time: 9m, alertname: KernelTableNearlyFull}
+      - eval_time: 12m
+        alertname: KernelTableNearlyFull
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, table: conntrack, sysctl: net.netfilter.nf_conntrack_max}
+            exp_annotations:
+              summary: "The table conntrack of a has reached 80 % of its limit"
+              description: "At the limit, new clients fail. `pyvrrp doctor` shows how to raise net.netfilter.nf_conntrack_max."
+      - {eval_time: 21m, alertname: KernelTableNearlyFull}
