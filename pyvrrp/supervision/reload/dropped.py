@@ -83,11 +83,11 @@ def removals(old: Loaded, new: Loaded) -> list[Removal]:
     if not (instances or vips or pools):
         return []
     text = _Text(new.source, errors)
-    kept = Counter(_arguments(pool) for pool in _kept_pools(old.config, new.config))
+    used = Counter(map(_arguments, new.config.virtual_servers))
     causes = [
         *(("instance", name, text.cause_for_instance(name)) for name in instances),
         *(("VIP", vip, text.cause_for_vip(vip, instance)) for vip, instance in vips.items()),
-        *(("virtual server", str(pool.key.endpoint or pool.key), text.cause_for_pool(pool, kept)) for pool in pools),
+        *(("virtual server", str(pool.key.endpoint or pool.key), text.cause_for_pool(pool, used)) for pool in pools),
     ]
     return [Removal(kind, name, error) for kind, name, cause in causes if (error := cause or text.hiding_error)]
 
@@ -118,11 +118,6 @@ def _lost_pools(old: Config, new: Config) -> list[VirtualServer]:
     return [pool for pool in old.virtual_servers if not present.issuperset(pool.services())]
 
 
-def _kept_pools(old: Config, new: Config) -> list[VirtualServer]:
-    present = {pool.key for pool in new.virtual_servers}
-    return [pool for pool in old.virtual_servers if pool.key in present]
-
-
 def _arguments(pool: VirtualServer) -> tuple[str, ...]:
     """The words after `virtual_server`. Pools for TCP and UDP can have the same."""
     key = pool.key
@@ -146,6 +141,8 @@ class _Text:
         self._pools: dict[tuple[str, ...], ConfigProblem] = {}
         self._pool_blocks: Counter[tuple[str, ...]] = Counter()
         """How many blocks have these arguments, with or without errors."""
+        self._protocols: dict[tuple[str, ...], ConfigProblem] = {}
+        """The errors with which a block becomes a virtual server for another protocol."""
         self._servers: dict[tuple[str, ...], ConfigProblem] = {}
         """The real servers in blocks whose first line is mistyped."""
         self._groups: dict[str, ConfigProblem] = {}
@@ -163,8 +160,10 @@ class _Text:
 
     def _add(self, block: _Block) -> None:
         errors = [error for row in block for error in row.errors]
-        # A mistyped line is the cause of an empty pool, and not the reverse.
-        first = min(errors, key=lambda error: error.message.endswith(_EMPTY_POOL), default=None)
+        # A pool can be empty on purpose, or because of a mistyped line.
+        in_servers = [error for row in block[1:] if _may_be(row, "real_server") for error in row.errors]
+        empty = [error for error in errors if error.message.endswith(_EMPTY_POOL)]
+        first = next(iter((in_servers or empty) if empty else errors), None)
         head = block[0]
         if head.errors and head.words[0].startswith("$"):
             self.hiding_error = self.hiding_error or head.errors[0]
@@ -176,6 +175,8 @@ class _Text:
                 continue
             if is_pool:
                 self._pools.setdefault(_with_port(row.words[1:]), first)
+            if head.words[0] == "virtual_server" and (wrong := [e for e in row.errors if "protocol" in e.message]):
+                self._protocols.setdefault(_with_port(head.words[1:]), wrong[0])
             if _may_be(row, "vrrp_instance") and row.words[1:]:
                 self._instances.setdefault(row.words[1], first)
             if row.parent is not None and row.words[0] == "real_server" and _is_mistyped(row.parent):
@@ -203,11 +204,13 @@ class _Text:
     def cause_for_vip(self, vip: str, instance: str) -> ConfigProblem | None:
         return self._vips.get(vip) or self._vip_lists.get(instance)
 
-    def cause_for_pool(self, pool: VirtualServer, kept: Counter[tuple[str, ...]]) -> ConfigProblem | None:
-        """`kept`: how many of the running virtual servers stay, by their arguments."""
+    def cause_for_pool(self, pool: VirtualServer, used: Counter[tuple[str, ...]]) -> ConfigProblem | None:
+        """`used`: how many virtual servers the new configuration has, by their arguments."""
         arguments = _arguments(pool)
-        if self._pool_blocks[arguments] > kept[arguments] and arguments in self._pools:
+        if self._pool_blocks[arguments] > used[arguments] and arguments in self._pools:
             return self._pools[arguments]
+        if arguments in self._protocols:
+            return self._protocols[arguments]
         if pool.key.group in self._groups:
             return self._groups[pool.key.group]
         servers = ((str(place.address), str(place.port)) for place, _ in pool.real_servers.places())

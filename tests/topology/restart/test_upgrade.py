@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp import __version__
+from pyvrrp import __version__, api
 from pyvrrp.observe.events import last_events
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
@@ -166,16 +166,19 @@ def test_the_last_release_opens_the_saved_changes_of_servers(lab: Lab, tmp_path:
     def weights() -> list[int]:
         return [server["weight"] for server in lab.daemons["d1"].part("lvs")["virtual_servers"][0]["real_servers"]]
 
-    run_commands(ROOT, ["server add 192.0.2.23:80 --to 192.0.2.10 --weight 5", "drain 192.0.2.21", "restart"], socket)
+    api.add_server("192.0.2.23:80", virtual_server="192.0.2.10", weight=5, socket=socket)
+    api.drain("192.0.2.21", socket=socket)
+    restart(lab)
     assert weights() == [0, 1, 5]
     until_copied(lab)
     replace_files(site, old)
     run_commands(old, ["restart"], socket)
     assert weights() == [0, 1]
     until_copied(lab)
-    run_commands(ROOT, ["server add 192.0.2.24:80 --to 192.0.2.10", "undrain 192.0.2.21"], socket)
+    api.add_server("192.0.2.24:80", virtual_server="192.0.2.10", socket=socket)  # that release forgets it
+    api.undrain("192.0.2.21", socket=socket)  # it writes the file
     replace_files(site, ROOT)
-    run_commands(ROOT, ["restart"], socket)
+    restart(lab)
     assert weights() == [1, 1, 5]
 
 
