@@ -19,7 +19,7 @@ from pyvrrp.core.lvs.snapshot import CheckerSnapshot
 from pyvrrp.data_classes import frozen
 from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, SilentError, read_status
 from pyvrrp.observe.status import Status
-from pyvrrp.observe.view_vrrp import describe_result
+from pyvrrp.observe.summary_vrrp import with_error_lines
 from pyvrrp.reload_plan.plan import UNLISTED, NotPassed, ReloadReport, check_name, service_name
 from pyvrrp.time_units import Instant, Micros, format_age, seconds
 
@@ -119,10 +119,9 @@ def _read_results(status: Status, untested: Collection[str], reloaded: Instant) 
 def _tracker_results(status: Status) -> Iterator[tuple[str, Result]]:
     trackers = () if status.vrrp is None else status.vrrp.trackers
     pending = {f"{tracker.kind} {tracker.name}" for tracker in trackers if tracker.is_pending}
-    results = {f"{tracker.kind} {tracker.name}": describe_result(tracker) for tracker in trackers if tracker.stderr}
     for tracked in trackers:  # the instances add the failures, because they know `reverse`
         yield f"{tracked.kind} {tracked.name}", _PENDING if tracked.is_pending else _PASSED
-    for instance in status.instances:
+    for instance in with_error_lines(status.instances, status):
         idle = set() if instance.is_master else {f"{kind} {name}" for kind, name, _ in instance.unit_checks}
         for tracker in instance.trackers:
             if tracker.title in idle:
@@ -130,7 +129,7 @@ def _tracker_results(status: Status) -> Iterator[tuple[str, Result]]:
             elif not tracker.failure:
                 yield tracker.title, _PASSED
             elif tracker.title not in pending:
-                detail = f": {results.get(tracker.title, tracker.detail)}" if tracker.detail else ""
+                detail = f": {tracker.detail}" if tracker.detail else ""
                 yield tracker.title, Result(Outcome.FAILED, f"it {tracker.failure}{detail}")
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from shlex import quote
 from typing import Final
 
@@ -13,6 +14,7 @@ from pyvrrp.core.vrrp.snapshot import (
     InstanceSnapshot,
     InstanceTracker,
     Membership,
+    TrackerSnapshot,
 )
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import KEYWORD
@@ -61,7 +63,7 @@ def addresses(status: Status, whole: Status) -> list[Sentence]:
     without_master, cut_off = whole.faults_without_master, whole.cut_off_masters
     roles = RoleScripts(whole.instances)
     without_ipv6 = {(vip.instance, vip.address): vip.cause for vip in whole.disabled_ipv6}
-    for instance in status.instances:
+    for instance in with_error_lines(status.instances, whole):
         there = failures.get(instance.name)
         if instance.state == "FAULT":
             usual = _in_fault(instance, is_abandoned=instance.name in without_master)
@@ -106,6 +108,27 @@ def addresses(status: Status, whole: Status) -> list[Sentence]:
     ]
     sentences.sort(key=lambda sentence: _ORDER.index(sentence.style))
     return sentences[:MAX_SENTENCES]
+
+
+def describe_result(tracker: TrackerSnapshot) -> str:
+    """Its detail, and the last error line of a script."""
+    return tracker.detail if tracker.detail.endswith(tracker.stderr) else f"{tracker.detail}: {tracker.stderr}"
+
+
+def with_error_lines(instances: Iterable[InstanceSnapshot], whole: Status) -> Iterator[InstanceSnapshot]:
+    """Add the last error line to the detail of each failed script.
+
+    The daemon keeps the two apart, because details also reach events, recordings and the other directors.
+    """
+    trackers = () if whole.vrrp is None else whole.vrrp.trackers
+    results = {(tracker.kind, tracker.name): describe_result(tracker) for tracker in trackers if tracker.stderr}
+
+    def complete(tracker: InstanceTracker) -> InstanceTracker:
+        result = results.get((tracker.kind, tracker.name))
+        return replace(tracker, detail=result) if result and tracker.failure and not tracker.is_up else tracker
+
+    for instance in instances:
+        yield replace(instance, trackers=tuple(map(complete, instance.trackers))) if results else instance
 
 
 def refused_signature(instance: InstanceSnapshot, taken: Micros) -> str | None:

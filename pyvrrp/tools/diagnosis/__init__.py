@@ -34,6 +34,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | bonds and bridges below them | `cables` |
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
 | capabilities and sysctls that a container or service withholds | `rights` |
+| signing keys that all users can read | `readable_keys` |
 | what the firewall must accept; the daemon's own rules | `openings`, `own_rules` |
 | forward rules that name the parent of a VMAC device | `vmac_rules` |
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |

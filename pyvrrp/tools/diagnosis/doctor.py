@@ -88,6 +88,7 @@ from pyvrrp.tools.diagnosis.pool_marks import missing_marks
 from pyvrrp.tools.diagnosis.pool_traffic import UPDATE_SECONDS
 from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
 from pyvrrp.tools.diagnosis.programs import automation, clock, confinement, network_services, others, service, units
+from pyvrrp.tools.diagnosis.readable_keys import with_readable_keys
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
 from pyvrrp.tools.diagnosis.rights import for_the_host, rights
 from pyvrrp.tools.diagnosis.routes import routes
@@ -184,7 +185,7 @@ def _examine_director(
     found = with_causes(diagnose(case, DAEMON), diagnose(case, [tracked_containers, stopped_services]))
     # `own_rules` is not in MACHINE, because it tries rules in this kernel, whatever the host of the case is.
     found += diagnose(case, (*MACHINE, own_rules))
-    found += _of_file(case)
+    found += with_readable_keys(case, _of_file(case))
     if neighborhood is not None:
         interval = max(SECOND, *(instance.advert_int for instance in case.instances))
         wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)

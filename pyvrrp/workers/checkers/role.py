@@ -143,6 +143,8 @@ class CheckersRole(Role[LvsSnapshot]):
         """Path of the network namespace in which IPVS works; None for the one of the daemon."""
         self._explained: set[ServiceKey] = set()
         """Virtual servers for which `_explain_staying_clients` has logged its hint."""
+        self._is_handing_over = False
+        """The next snapshot is for the worker that takes over, and no client gets it."""
         self._early: Micros = 0
         """How early a check may begin. So several begin together, and none late."""
 
@@ -265,6 +267,7 @@ class CheckersRole(Role[LvsSnapshot]):
 
     def freeze(self) -> None:
         """Let another worker take over. The supervisor ends this one before the other one starts."""
+        self._is_handing_over = True
         if self._announcer is not None:
             self._announcer.hand_over()
 
@@ -375,7 +378,8 @@ class CheckersRole(Role[LvsSnapshot]):
     def snapshot_pieces(self, *, full: bool) -> Iterator[str]:
         forwarding = self._disabled_forwarding() if full else ()
         read, judge = self._counters(able=full), self._judge()
-        return pieces(self._balancer, read, "", (), forwarding, self._failed_scripts, judge)
+        is_handover, self._is_handing_over = self._is_handing_over, False
+        return pieces(self._balancer, read, "", (), forwarding, self._failed_scripts, judge, is_handover=is_handover)
 
     def part_pieces(self, part: str) -> Iterator[str]:
         """The snapshot with some virtual servers only."""

@@ -19,7 +19,7 @@ from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table, has_full_service
 from pyvrrp.core.lvs.pool_health import health_of
 from pyvrrp.core.lvs.serving import UNPROVEN
-from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
+from pyvrrp.core.lvs.snapshot import LvsSnapshot, RealServerSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.core.lvs.virtual_server_status import (
     health_report,
@@ -60,10 +60,13 @@ def pieces(
     disabled_forwarding: tuple[str, ...] = (),
     failed_scripts: tuple[FailedScript, ...] = (),
     judge: Judge = lambda dump, at: iter([dump]),
+    *,
+    is_handover: bool = False,
 ) -> Iterator[str]:
     """The `LvsSnapshot`, or this part of it (`observe.control`), as `codec.to_json_chunks` returns it.
 
     `unanswered`: services without answers to clients. `judge` marks such services in the counters.
+    `is_handover`: with the arguments of scripts, by which the next worker finds the state of each check.
     """
     summary, chosen = balancer.summary(), None
     if part == OVERVIEW and _size(balancer) > MANY:
@@ -82,7 +85,7 @@ def pieces(
     def is_wanted(virtual: VirtualServerState) -> bool:
         return name in (None, virtual.name) or (place is not None and virtual.has_server(place))
 
-    parts = _virtual_servers(balancer, chosen, is_wanted, read, judge, part)
+    parts = _virtual_servers(balancer, chosen, is_wanted, read, judge, part, is_handover)
     yield from to_json_chunks(summary, **{"metrics" if part == METRICS else "virtual_servers": parts})
 
 
@@ -102,6 +105,7 @@ def _virtual_servers(
     read: ReadCounters,
     judge: Judge,
     part: str,
+    is_handover: bool,
 ) -> Iterator[Iterable[str]]:
     """The pieces of each wanted virtual server. `chosen`: the keys among which they are; None: all."""
     virtuals = balancer.virtual_servers(chosen)
@@ -121,7 +125,7 @@ def _virtual_servers(
                 found |= judged
                 yield ("",)
         for virtual in batch:
-            yield _virtual(virtual, kernel, wanted, part)
+            yield _for_handover(virtual, kernel, wanted) if is_handover else _virtual(virtual, kernel, wanted, part)
 
 
 def _remarks(virtual: VirtualServerState) -> Iterator[str]:
@@ -194,6 +198,25 @@ def _is_full(balancer: Balancer, virtual: VirtualServerState, read: ReadCounters
             return True
         yield ""
     return False
+
+
+def _for_handover(virtual: VirtualServerState, kernel: Dump | None, wanted: Table) -> Iterator[str]:
+    with_scripts = {
+        str(endpoint): server.checkers
+        for endpoint, server in virtual.servers.items()
+        if any(schedule.endpoint is None for schedule in server.checkers)
+    }
+
+    def with_arguments(server: RealServerSnapshot) -> RealServerSnapshot:
+        if server.sorry or (schedules := with_scripts.get(server.address)) is None:
+            return server
+        checkers = [replace(schedule.snapshot(), target=schedule.handover_target) for schedule in schedules]
+        return replace(server, checkers=(*checkers, *server.checkers[len(checkers) :]))
+
+    if not with_scripts:
+        return _virtual(virtual, kernel, wanted, "")
+    servers = ((to_json_text(with_arguments(server)),) for server in server_snapshots(virtual, kernel))
+    return to_json_chunks(take_summary(virtual, kernel, wanted), real_servers=servers)
 
 
 def _virtual(virtual: VirtualServerState, kernel: Dump | None, wanted: Table, part: str) -> Iterator[str]:

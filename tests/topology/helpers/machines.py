@@ -90,6 +90,7 @@ class Machines:
     def _add(self, name: str, stack: ExitStack) -> None:
         files = self._directory / name
         files.mkdir()
+        (files / "keepalived.conf").touch(0o640)  # as the package does
         # In /etc/systemd/system, `doctor` would find the services of the host.
         folders = filter(os.path.isdir, ("/run", "/var/lib", "/etc/sysctl.d", "/etc/systemd/system"))
         mounts = "; ".join(f"mount -t tmpfs tmpfs {folder}" for folder in folders)

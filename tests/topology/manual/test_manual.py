@@ -73,7 +73,7 @@ def test_the_first_step_keeps_former_files_and_leaves_no_key_readable(
 ) -> None:
     _, block = next(step for step in commands((ROOT / page).read_text(), {"": [FIRST]}) if "pyvrrp init" in step[1])
     machines.run(FIRST, "install -m 644 /dev/null /etc/keepalived/keepalived.conf")
-    machines.run(SECOND, "umask 022; echo years of work >/etc/keepalived/keepalived.conf")
+    machines.run(SECOND, "cd /etc/keepalived; echo years of work >keepalived.conf; chmod 644 keepalived.conf")
     machines.play([FIRST], block)
     for name in (FIRST, SECOND):
         assert "vrrp_instance" in (tmp_path / name / "keepalived.conf").read_text()

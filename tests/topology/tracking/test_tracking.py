@@ -63,10 +63,12 @@ def test_the_log_has_the_reason_of_a_fault(lab: Lab, tmp_path: Path) -> None:
     cause = "tracked script failed: fit: exit status 3 after "
     (fault,) = daemon.instance("VI_1")["faults"]
     assert fault.startswith(cause)
-    assert fault.endswith(" s: too bad")
+    assert fault.endswith(" s")
+    lab.until_logged("d1", " s: too bad")
     lab.until_logged("d1", f"(VI_1) a {cause}")
     (tracker,) = daemon.part("vrrp")["trackers"]
     assert (tracker["kind"], tracker["name"], tracker["state"]) == ("track_script", "fit", "fails")
+    assert tracker["stderr"] == "too bad"
 
 
 def test_init_file_overwrites_at_the_start_only(lab: Lab, tmp_path: Path) -> None:

@@ -23,7 +23,7 @@ async def test_a_new_reason_is_reported_once_although_its_numbers_change(tmp_pat
         runs.append(spawn(script.script.words, None, listen=True))
         return runs[-1]
 
-    tracker = ScriptTracker(start, LogLines(), lambda name, is_up, detail: details.append(detail))
+    tracker = ScriptTracker(start, LogLines(), lambda name, is_up, detail: details.append(tracker.stderr(name)))
     command = Command(("/bin/sh", "-c", text))
     tracker.run([VrrpScript(name="chk", script=command, interval=20 * MILLISECOND, timeout=30 * SECOND)])
     await eventually(lambda: len(runs) > 3)

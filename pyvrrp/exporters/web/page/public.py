@@ -98,6 +98,8 @@ def _chosen_by_kind(value: object) -> dict[str, object]:
     match value:
         case CheckerSnapshot() if value.kind in _CHECKS_WITHOUT_URL:
             return {"last_error": value.last_error}
+        case CheckerSnapshot() if value.error_without_url is not None:
+            return {"last_error": value.error_without_url}
         case DaemonSnapshot():
             return {"last_reload": value.last_reload_result}
         case InstanceSnapshot() if value.cause is not Cause.TRACKED_SCRIPT:

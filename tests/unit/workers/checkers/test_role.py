@@ -20,11 +20,22 @@ from pyvrrp.core.lvs.snapshot import LvsSnapshot, RealServerSnapshot, Traffic
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.saved_settings import SavedSettings, saved_files
-from pyvrrp.model.checkers import BfdCheck, CheckTiming, ConnectOptions, FileCheck, HttpCheck, TcpCheck, UdpCheck, Url
+from pyvrrp.model.checkers import (
+    BfdCheck,
+    CheckTiming,
+    ConnectOptions,
+    FileCheck,
+    HttpCheck,
+    MiscCheck,
+    TcpCheck,
+    UdpCheck,
+    Url,
+)
 from pyvrrp.model.config import Config, FlushOnStop, GlobalDefs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
+from pyvrrp.model.scripts import Command
 from pyvrrp.model.tracked import BfdInstance, TrackFile
 from pyvrrp.observe.codec import from_json
 from pyvrrp.runtime.options import Options
@@ -340,6 +351,33 @@ async def test_a_new_worker_takes_over_states_and_table(backends: list[Backend])
     second.role.start(config(real_server(one), real_server(two)), reported)
     assert second.ipvs.applied == []
     assert not second.server(one).alive
+    for host in (first, second):
+        await host.role.stop()
+
+
+async def test_only_a_handover_has_the_arguments_of_scripts(backends: list[Backend]) -> None:
+    """The next worker, also one of 0.15.0, finds the state of each check by them."""
+
+    def scripted(*arguments: str) -> Config:
+        timing = CheckTiming(warmup=100 * SECOND)
+        checks = (MiscCheck(timing=timing, command=Command(("/bin/check", word)), timeout=SECOND) for word in arguments)
+        return config(RealServer(endpoint=backends[0].endpoint, checkers=tuple(checks)))
+
+    def targets(snapshot: LvsSnapshot) -> list[str]:
+        return [check.target for check in snapshot.virtual_servers[0].real_servers[0].checkers]
+
+    first, second = Hosted(), Hosted()
+    first.role.start(scripted("one", "two"), None)
+    first.role.freeze()
+    handover = first.snapshot()
+    assert targets(handover) == ["/bin/check one", "/bin/check two"]
+    assert targets(first.snapshot()) == ["/bin/check", "/bin/check"]
+
+    (virtual,) = handover.virtual_servers
+    (server,) = virtual.real_servers
+    failed = replace(server, checkers=(server.checkers[0], replace(server.checkers[1], up=False, checked=True)))
+    second.role.start(scripted("two"), replace(handover, virtual_servers=(replace(virtual, real_servers=(failed,)),)))
+    assert not second.server(backends[0]).alive
     for host in (first, second):
         await host.role.stop()
 
