@@ -136,8 +136,7 @@
           vars:
             errors: "{{ (plan.problems | default([]) + plan.messages | default([])) | unique | list }}"
             effects: "{{ plan.changes | default([]) | selectattr('risks') | map(attribute='effect') | list }}"
-          # --check has not upgraded the package, and one before 0.11.0 has status 2 for these options.
-          when: planned.rc != 0 and not (ansible_check_mode and planned.rc == 2)
+          when: planned.rc != 0
 
 - name: Configure the directors, the master last
   hosts: stopped:backups:masters

@@ -28,7 +28,7 @@
 | whether one neighbor, such as a gateway, is reachable; pinning its entry | `neighbor` |
 | listening for answers to the clients of a pool | `answer_listener` |
 | **Firewall and load balancing** | |
-| changing nftables; which devices the firewall's rules name | `nftables`, `ruleset` |
+| changing nftables | `nftables` |
 | connection tracking | `conntrack` |
 | the IPVS table; its messages | `ipvs`, `ipvs_messages` |
 | listing IPVS connections within limits; clients that wait for an answer | `ipvs_listing`, `ipvs_clients` |

@@ -1,7 +1,4 @@
-"""The files of a daemon: pid files in /run, and in /var/lib/pyvrrp what must survive a restart.
-
-After an upgrade, a running daemon of a released version imports this module (`processes.restart`).
-"""
+"""The files of a daemon: pid files in /run, and in /var/lib/pyvrrp what must survive a restart."""
 
 from __future__ import annotations
 

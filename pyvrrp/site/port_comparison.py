@@ -17,11 +17,10 @@ from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.site.master_actions import MasterActions, Start, master_actions
-from pyvrrp.site.ports import DHCP_PORTS, Origin, Port, find_ports, owners_of, virtual_server_ports
+from pyvrrp.site.ports import Origin, Port, find_ports, owners_of, virtual_server_ports
 from pyvrrp.site.program_settings import DNSMASQ, binding
 from pyvrrp.site.programs import Binding
 from pyvrrp.site.script_texts import Read
-from pyvrrp.site.temporary_ports import by_program
 
 _INTERPRETERS: Final = r"python[\d.]*|perl|ruby|node|java|php[\d.]*|(?:ba|da)?sh"
 """Programs whose name says nothing about the service."""
@@ -139,7 +138,7 @@ class Comparison:
         """Yields the ports that this director would not serve. `theirs` has the ports of `master` by VIP."""
         for instance in self._config.vrrp_instances:
             for vip in dict.fromkeys(vip.address for vip in instance.addresses):
-                for port in _required(theirs.get(str(vip), ())):
+                for port in theirs.get(str(vip), ()):
                     if not (self._is_open(vip, port) or self._opens_later(vip, port, self._actions[instance.name])):
                         yield ClosedPort(
                             instance=instance.name,
@@ -179,16 +178,6 @@ class Comparison:
             return port.is_everywhere
         # If it accepts clients of the VIP on another port, it does not wait: it has another configuration.
         return places.isdisjoint((vip, vip.version))
-
-
-def _required(ports: Collection[ServedPort]) -> Iterator[ServedPort]:
-    """Leaves out the ports of DHCP and the temporary ones, which earlier releases report."""
-    programs = by_program((port.program, port.protocol, port.number) for port in ports)
-    for port in ports:
-        is_dhcp = not port.is_bound and (port.protocol, port.number) in DHCP_PORTS
-        is_temporary = programs[port.program].is_temporary(port.protocol, port.number, is_bound=port.is_bound)
-        if not port.program or not (is_dhcp or is_temporary):
-            yield port
 
 
 def _places(listener: Listener) -> tuple[Address | int, ...]:

@@ -301,7 +301,7 @@ def test_a_pair_with_the_last_release_works_in_both_roles(bed: TrafficBed, monke
     for server in bed.servers.values():
         server.run_ip(f"route replace {CLIENT}/32 via {INSIDE}")
     fill(bed)
-    bed.start(configuration(150), "d1")
+    bed.start(configuration(150, signed=True), "d1")
     bed.until(lambda: GROUP in sync_daemons(bed.directors["d1"]), what="the stream runs")
     bed.until(lambda: len(bed.table("d1")) == 12, what="d1 balances")
     install_program(bed.directory / "pyvrrpd", unpack(LAST_RELEASE, bed.directory / "old"))
@@ -312,8 +312,8 @@ def test_a_pair_with_the_last_release_works_in_both_roles(bed: TrafficBed, monke
             opened.extend(stack.enter_context(closing(bed.connect(family))) for family in ("inet", "inet6"))
             answers = [connection.ask() for connection in opened]
             if backup not in bed.daemons:
-                bed.start(configuration(100, adverts=30), backup)
+                bed.start(configuration(100, adverts=30, signed=True), backup)
             bed.until(lambda name=backup: copied(bed, name) == len(opened), what=f"{backup} has the connections")
-            bed.reload(configuration(priority, adverts=30), "d1")
+            bed.reload(configuration(priority, adverts=30, signed=True), "d1")
             bed.until(lambda name=master: copied(bed, name) == len(opened), what="the roles have changed")
             assert [connection.ask() for connection in opened] == answers, bed.describe()

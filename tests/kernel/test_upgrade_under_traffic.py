@@ -84,7 +84,7 @@ def test_both_mixed_pairs_keep_the_vip_the_connections_and_a_drain(
             replace_files(tmp_path / f"site-{name}", old)
             install_program(tmp_path / f"pyvrrpd-{name}", tmp_path / f"site-{name}")
             monkeypatch.setitem(daemons.PROGRAMS, daemons.OURS, str(tmp_path / f"pyvrrpd-{name}"))
-            bed.start(configuration(priority, adverts=adverts), name)
+            bed.start(configuration(priority, adverts=adverts, signed=True), name)
             bed.until(lambda name=name: len(bed.table(name)) == 12, what=f"{name} has the pools")
             bed.until(lambda: bed.directors["d1"].holds(VIP), what="d1 is master")
         run(bed, "d1", "drain", f"{private('rs3')}:80", "--from", f"{VIP}:80")

@@ -37,5 +37,5 @@ def test_upgrade_and_downgrade_keep_the_vip_and_the_stored_data(package: Path, t
                 assert "No state has changed." in director(f"{INSTALL} /tmp/files/{folder}/*.deb")
             status = json.loads(director("pyvrrp show --json"))
             assert status["daemon"]["version"] == version
-            assert [instance["failover"] for instance in status["vrrp"]["instances"]] == [None, "forced"]
+            assert [instance["failover"] for instance in status["vrrp"]["instances"]] == ["off", "forced"]
             assert set(events) <= set(director("pyvrrp events --json").splitlines())

@@ -1,7 +1,4 @@
-"""Removes the VIPs, routes and rules of a crashed VRRP worker before another director takes over.
-
-After an upgrade, a running daemon of a released version imports this module and `takeover_time`, when its worker dies.
-"""
+"""Removes the VIPs, routes and rules of a crashed VRRP worker before another director takes over."""
 
 from __future__ import annotations
 

@@ -86,6 +86,7 @@ def prepare_for_rpm(director: BootedDirector) -> None:
 def install_as_pip(director: BootedDirector, *, release: bool = False) -> None:
     """Install this checkout in /opt/pyvrrp, or the release in /tmp/files. It uses the libraries of the tests."""
     copy = "cp -r /tmp/files/pyvrrp .; cp -r /tmp/files/conf pyvrrp" if release else f"echo {ROOT} >>tests.pth"
+    entry = "main" if release else "entry"
     director(f"""
         {sys.executable} -m venv --without-pip /opt/pyvrrp
         cd /opt/pyvrrp/lib/*/site-packages
@@ -94,7 +95,7 @@ def install_as_pip(director: BootedDirector, *, release: bool = False) -> None:
         rm -rf pyvrrp
         {copy}
         cd /opt/pyvrrp/bin
-        printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' main >pyvrrp
+        printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' {entry} >pyvrrp
         printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' compat >pyvrrpd
         chmod +x pyvrrp pyvrrpd
     """)

@@ -58,6 +58,10 @@ def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return path
 
 
+SIGNATURE = f"auth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n}}\n"
+"""A mixed pair needs these lines, because a master refuses the unsigned link of a backup of 0.15.0."""
+
+
 def add_release(version: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a test start the daemon of an earlier release, with its version as the name of the program."""
     (commit,) = (commit for commit, its_version in VERSIONS.items() if its_version == version)

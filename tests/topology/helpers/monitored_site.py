@@ -13,7 +13,6 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.releases import LAST_RELEASE, unpack
 from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
 from tests.topology.helpers.machines import Machines
 from tests.topology.helpers.replay import Phase, Scrape
@@ -69,8 +68,6 @@ class Setup:
     """The arguments for `MonitoredSite.edit`."""
     keepalived: str = ""
     """The director that runs keepalived, and is no target."""
-    released: str = ""
-    """The director that runs the last release."""
     second_pair: str = ""
     """The directors that are in another network with the same addresses."""
 
@@ -148,8 +145,6 @@ class MonitoredSite:
         command = "systemctl start pyvrrp"
         if name == self.setup.keepalived:
             command = PROGRAMS[KEEPALIVED]
-        elif name == self.setup.released:
-            command = f"PYTHONPATH={unpack(LAST_RELEASE, self.folder / 'release')} {command}"
         self.run(name, f"STATE_DIRECTORY=/var/lib/pyvrrp {command}")
 
     def edit(self, names: str, pattern: str, replacement: str) -> None:

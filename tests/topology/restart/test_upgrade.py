@@ -47,7 +47,7 @@ def run_commands(package: Path, commands: list[str], socket: str, status: int = 
     code = f"""
 import sys
 sys.path.insert(0, {str(package)!r})
-from pyvrrp.cli.main import main
+from pyvrrp.cli.entry import main
 for command in {commands!r}:
     sys.argv = ["pyvrrp", *command.split(), "--socket", {socket!r}]
     try:

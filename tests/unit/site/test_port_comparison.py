@@ -13,7 +13,7 @@ from pyvrrp.extensions.peers.other_directors import read_served_ports
 from pyvrrp.extensions.peers.this_director import describe_ports
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.observe.others import closed_port_failures, describe_failures
-from pyvrrp.site.port_comparison import Comparison, LocalFacts, ServedPort, served_ports
+from pyvrrp.site.port_comparison import Comparison, LocalFacts, served_ports
 from tests.linear import Life, assert_linear
 from tests.unit.observe.helpers.listeners import VIP, configuration, listener, program
 
@@ -132,13 +132,6 @@ def test_ports_are_not_closed_if_the_kernel_cannot_list_their_sockets() -> None:
     master, backup = director(f"unbound {VIP}:53/udp", f"unbound {VIP}:853"), director()
     assert "UDP port 53" in closed(master, backup)
     assert closed(master, replace(backup, unread=("udp",))) == closed(director(f"unbound {VIP}:853"), backup)
-
-
-def test_temporary_ports_in_the_report_of_an_earlier_release_do_not_count() -> None:
-    ports = [ServedPort("udp", number, "rtpengine", is_bound=True) for number in (2223, 30000, 30001)]
-    ports += [ServedPort("udp", number) for number in (20000, 20001)]  # virtual servers
-    found = Comparison(director()).closed_ports("192.0.2.1", {VIP: ports})
-    assert [closed.port for closed in found] == [2223, 20000, 20001]
 
 
 def test_an_interpreter_is_known_by_its_script() -> None:

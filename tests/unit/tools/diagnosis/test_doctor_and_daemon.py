@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.errors import Severity
 from pyvrrp.kernel.listeners import Listener
-from pyvrrp.site.port_comparison import Comparison, LocalFacts, ServedPort, served_ports
+from pyvrrp.site.port_comparison import Comparison, LocalFacts, served_ports
 from pyvrrp.site.ports import find_ports
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
@@ -101,10 +101,3 @@ def test_the_sockets_of_the_service(sockets: list[str], check: str, ports: list[
 def test_dhcp_is_a_service_only_if_it_binds_the_vip(place: str, *, counts: bool) -> None:
     backup = director("dnsmasq 0.0.0.0:53", check="/bin/pidof dnsmasq")
     assert bool(served_ports(facts(backup, (replace(listener(f"dnsmasq {place}"), protocol="udp"),)))) is counts
-
-
-def test_dhcp_of_a_master_with_an_earlier_release_does_not_count() -> None:
-    backup = director("dnsmasq 0.0.0.0:53", check="/bin/pidof dnsmasq")
-    theirs = {str(VIP): [ServedPort("udp", 67, "dnsmasq"), ServedPort("udp", 69, "dnsmasq")]}
-    closed = Comparison(facts(backup, backup.host.listeners)).closed_ports("192.0.2.2", theirs)
-    assert [port.port for port in closed] == [69]
