@@ -8,6 +8,7 @@
 | the commands that use a running daemon; the others; what they share | `main`, `tool_commands`, `options` |
 | **Talking to a daemon** | |
 | a limit for the whole time of a request | `deadline` |
+| refusing to change a daemon that is too old | `supported_daemon` |
 | running a command in it; replacing its program; messages and errors | `daemon_commands`, `new_program`, `output` |
 | **Commands that read** | |
 | show; the exit statuses of status; its option --plugin | `show`, `state_status`, `plugin` |
