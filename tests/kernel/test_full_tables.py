@@ -1,0 +1,210 @@
+"""Directors whose conntrack table or neighbor table is really full.
+
+The guest kernel has no IP firewall. tests/topology/kernel/test_bypass.py has the cases that need one.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from contextlib import suppress
+from ipaddress import ip_address
+
+import pytest
+
+from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome
+from pyvrrp.checkers.runner import run_check
+from pyvrrp.kernel.processes import spawn
+from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck, MiscCheck, PingCheck, TcpCheck, UdpCheck
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.model.scripts import Command
+from pyvrrp.time_units import MILLISECOND
+from tests.kernel.helpers.full_tables import FullTables, track_connections
+from tests.topology.helpers.daemons import OURS, pyvrrp
+from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.net import Host, inside
+
+pytestmark = [pytest.mark.uml, pytest.mark.usefixtures("high_priority")]
+COST = 45
+
+INTERVAL = 0.5
+FLOODED = 512
+LONGER_THAN_A_TAKEOVER = 2.5
+SIGNED = f"auth_hmac {{\nkey 1 hex:{32 * '5a'}\nactive_key 1\n}}"
+
+
+def variant(version: int, *, unicast: bool = False, more: str = "", name: str, in_ci: bool = False) -> object:
+    return pytest.param(version, unicast, more, id=name, marks=() if in_ci else pytest.mark.release)
+
+
+def start_pair(lab: Lab, version: int, unicast: bool, more: str) -> str:
+    """d1 is master. Returns the VIP."""
+    vip = VIP if version == 4 else "fe80::100"
+    for number, priority in ((1, 150), (2, 100)):
+        own, peer = (f"192.0.2.{n}" if version == 4 else f"fd00::{n}" for n in (number, 3 - number))
+        if version == 6:
+            lab.hosts[f"d{number}"].run_ip(f"address add {own}/64 dev eth0 nodad")
+        peers = f"unicast_src_ip {own}\nunicast_peer {{\n{peer}\n}}\n" if unicast else ""
+        lab.start(f"d{number}", OURS, instance(priority=priority, interval=INTERVAL, vips=(vip,), more=peers + more))
+        lab.until_master("d1", vip)
+    lab.until_backup("d2")
+    return vip
+
+
+def check_elections(lab: Lab, vip: str) -> None:
+    """One master stays, and a planned failover, a preemption and a takeover each leave one."""
+    lab.holds_for(lambda: lab.holders(vip) == ["d1"], seconds=LONGER_THAN_A_TAKEOVER, what="d1 alone has the VIP")
+    for command, master in (("failover", "d2"), ("resume", "d1")):
+        done = pyvrrp(command, "--socket", lab.daemons["d1"].socket)
+        assert done.returncode == 0, done.stderr
+        lab.until_master(master, vip, lasting=LONGER_THAN_A_TAKEOVER)
+    for daemon in lab.daemons.values():
+        assert "refused" not in daemon.log()
+    lab.kill("d1")
+    lab.until(lambda: "d2" in lab.holders(vip), what="d2 takes over")
+
+
+@pytest.mark.parametrize(
+    ("version", "unicast", "more"),
+    [
+        variant(4, more=f"use_vmac\n{SIGNED}", name="signed, with use_vmac", in_ci=True),
+        variant(4, unicast=True, name="unicast"),
+        variant(6, more="use_vmac", name="IPv6 with use_vmac"),
+        variant(6, unicast=True, more=SIGNED, name="signed IPv6 unicast"),
+    ],
+)
+def test_full_conntrack_tables_cause_no_split_brain(lab: Lab, version: int, unicast: bool, more: str) -> None:
+    for host in lab.hosts.values():
+        track_connections(host)
+    vip = start_pair(lab, version, unicast, more)
+    with FullTables() as tables:
+        tables.fill_conntrack(*lab.hosts.values())
+        check_elections(lab, vip)
+        assert "Raise the sysctl net.netfilter.nf_conntrack_max" in lab.daemons["d2"].log()
+        assert "firewall" not in lab.daemons["d2"].log()
+    lab.until_logged("d2", "the conntrack table has room again")
+
+
+@pytest.mark.parametrize(
+    ("version", "unicast", "more"),
+    [
+        variant(4, name="multicast", in_ci=True),
+        variant(4, unicast=True, name="unicast"),
+        variant(6, more="use_vmac", name="IPv6 with use_vmac"),
+        variant(6, unicast=True, name="IPv6 unicast"),
+    ],
+)
+def test_full_neighbor_tables_cause_no_split_brain(lab: Lab, version: int, unicast: bool, more: str) -> None:
+    def pinned() -> bool:
+        return "extern_learn" in lab.hosts["d2"].run("ip", "neighbor", "show", "nud", "all")
+
+    vip = start_pair(lab, version, unicast, more)
+    assert not pinned()
+    with FullTables() as tables:
+        tables.fill_neighbors(version, lab.hosts["d1"])
+        if unicast:
+            lab.hosts["d2"].run_ip("neighbor flush dev eth0")  # the kernel evicts the unused entry only after 30 s
+            lab.until(pinned, what="d2 pins the entry of its peer")
+        check_elections(lab, vip)
+        assert f"Raise the sysctl net.ipv{version}.neigh.default.gc_thresh3" in lab.daemons["d2"].log()
+        assert pinned()
+    lab.until(lambda: not pinned(), what="the entry is an ordinary one again")
+
+
+# ---- Health checks.
+
+
+def run_checks(host: Host, target: str, port: int) -> list[Outcome]:
+    """Each kind of check, and TCP also with a timeout that ends before the second SYN."""
+
+    def options(milliseconds: int) -> dict[str, object]:
+        connect = ConnectOptions(target=Endpoint(ip_address(target), port), connect_timeout=milliseconds * MILLISECOND)
+        return {"timing": CheckTiming(), "connect": connect}
+
+    checkers = [
+        TcpCheck(**options(400)),
+        TcpCheck(**options(1600)),
+        PingCheck(**options(400)),
+        DnsCheck(**options(400)),
+    ]
+    checkers.append(UdpCheck(**options(400), require_reply=b""))
+    script = Command(("/bin/bash", "-c", f"exec 3<>/dev/tcp/{target}/{port}"))
+    checkers.append(MiscCheck(timing=CheckTiming(), command=script, timeout=5000 * MILLISECOND))
+
+    async def run_all() -> list[Outcome]:
+        return await asyncio.gather(
+            *(run_check(checker, lambda command: spawn(command.words, None)) for checker in checkers)
+        )
+
+    with inside(host.namespace):
+        return asyncio.run(run_all())
+
+
+def flood(host: Host) -> None:
+    """Unanswered datagrams fill the conntrack table. The kernel evicts their entries for new connections."""
+    with inside(host.namespace), socket.socket(type=socket.SOCK_DGRAM) as sender:
+        for port in range(1, 2 * FLOODED):
+            with suppress(PermissionError):
+                sender.sendto(b"", ("127.0.0.1", port))
+
+
+@pytest.mark.parametrize(("table", "sysctl"), [("conntrack", "nf_conntrack_max"), ("neighbors", "gc_thresh3")])
+def test_a_check_that_never_left_is_no_verdict(lab: Lab, table: str, sysctl: str) -> None:
+    director = lab.hosts["d1"]
+    track_connections(director)
+    with FullTables() as tables:
+        if table == "conntrack":
+            tables.fill_conntrack(director)
+        else:
+            tables.fill_neighbors(4, director)
+        outcomes = run_checks(director, lab.address("d2"), 80)
+    assert [type(outcome) for outcome in outcomes] == 6 * [CannotCheck]
+    assert all(sysctl in str(outcome) for outcome in outcomes)
+
+
+def test_a_udp_check_without_a_free_port_is_no_verdict(lab: Lab) -> None:
+    director = lab.hosts["d1"]
+    director.set_sysctls("net.ipv4.ip_local_port_range=40000 40000")
+    connect = ConnectOptions(target=Endpoint(ip_address(lab.address("d2")), 53))
+    with inside(director.namespace), socket.socket(type=socket.SOCK_DGRAM) as occupier:
+        occupier.bind(("", 40000))
+        outcome = asyncio.run(run_check(UdpCheck(timing=CheckTiming(), connect=connect), None))
+    assert isinstance(outcome, CannotCheck)
+
+
+def test_a_dead_server_fails_during_a_flood(lab: Lab) -> None:
+    director = lab.hosts["d1"]
+    track_connections(director)
+    director.run_ip("neighbor add 192.0.2.99 lladdr 02:00:00:00:00:99 dev eth0")
+    with FullTables() as tables:
+        tables.shrink_conntrack(FLOODED)
+        flood(director)
+        outcomes = run_checks(director, "192.0.2.99", 80)
+    assert [type(outcome) for outcome in outcomes] == 6 * [CheckFailed]
+
+
+def test_only_a_script_whose_connection_cannot_leave_keeps_its_result(lab: Lab) -> None:
+    """One instance for each script. All pass until the file exists."""
+    director, flag = lab.hosts["d1"], lab.directory / "peak"
+    commands = {
+        "timeout": "exec 3<>/dev/tcp/127.0.0.1/7000",
+        "own_timeout": "curl -sm 1.5 127.0.0.1:7000",
+        "hangs": "sleep 60",
+        "fails": "false",
+    }
+    text = ""
+    for number, (name, command) in enumerate(commands.items(), 1):
+        script = f"/bin/bash -c 'test ! -e {flag} || {{ {command}; exit; }}'"
+        text += f'vrrp_script {name} {{\nscript "{script}"\ninterval 1\ntimeout 3\nuser root\n}}\n'
+        text += instance(name, vrid=number, vips=(f"192.0.2.{100 + number}",), more=f"track_script {{\n{name}\n}}")
+    track_connections(director)
+    lab.start("d1", OURS, text)
+    states = lab.daemons["d1"].states
+    lab.until(lambda: list(states().values()) == 4 * ["MASTER"], what="all are MASTER")
+    with FullTables() as tables:
+        tables.fill_conntrack(director)
+        flag.touch()
+        for name in ("timeout", "own_timeout"):
+            lab.until_logged("d1", f"Script `{name}`: the conntrack table of this machine is full")
+        lab.until(lambda: states()["hangs"] == states()["fails"] == "FAULT", what="the others count")
+        assert states()["timeout"] == states()["own_timeout"] == "MASTER"
