@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any, Final
 
-from pyvrrp.wire.compression import find_compression
+from pyvrrp.config.language.decoding import find_compression
 
 _OPENERS: Final[dict[str, Callable[..., Any]]] = {"gzip": gzip.open, "bzip2": bz2.open, "xz": lzma.open}
 """Python cannot read the other formats, or they can contain several files."""

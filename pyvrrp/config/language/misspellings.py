@@ -20,10 +20,17 @@ def similar(word: str, candidates: Iterable[str]) -> list[str]:
     """
     if not 2 <= len(word) <= 40:
         return []
-    from difflib import get_close_matches  # a correct file does not need it
-
     wrong_letters = 3 if len(word) >= LONG else min(2, (len(word) - 1) // 2)
-    by_lowercase = {other.lower(): other for other in candidates if abs(len(other) - len(word)) <= wrong_letters}
+    letters = set(word.lower())
+    by_lowercase = {
+        other.lower(): other
+        for other in candidates
+        if abs(len(other) - len(word)) <= wrong_letters and len(letters.difference(other.lower())) <= wrong_letters
+    }
+    if not by_lowercase:
+        return []
+    from difflib import get_close_matches  # the start with a correct file does not need it
+
     cutoff = (len(word) - wrong_letters) / len(word)
     return [by_lowercase[match] for match in get_close_matches(word.lower(), by_lowercase, _SUGGESTED_MAX, cutoff)]
 

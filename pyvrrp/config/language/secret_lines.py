@@ -143,7 +143,7 @@ def _is_secret(word: str) -> bool:
     if word.rstrip("0123456789_-") in secret_words():  # key1
         return True
     long = tuple(secret for secret in secret_words() if len(secret) > _SHORT)
-    return bool(word.startswith(long) or similar(word, long)) and not blocks_of(word)
+    return not blocks_of(word) and bool(word.startswith(long) or similar(word, long))
 
 
 def mask_all(text: str) -> str:
