@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
+import math
+import os
+from collections.abc import Collection, Iterable
 from contextlib import closing, suppress
-from ipaddress import IPv4Address
+from ipaddress import IPv4Address, ip_address
 from struct import Struct
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, Netlink, attribute, attributes
+from pyvrrp.kernel.route_lookups import Packet, next_hops
 from pyvrrp.net import Address, family
+from pyvrrp.time_units import SECOND
 
 _RTM_NEWNEIGH, _RTM_DELNEIGH, _RTM_GETNEIGH = 28, 29, 30
 _MESSAGE: Final = Struct("=BxxxiHBB")
 """Family, index of the device, state, flags, type."""
-_DESTINATION, _MAC, _PROTOCOL, _MORE_FLAGS = 1, 2, 12, 15
+_DESTINATION, _MAC, _CACHE_INFO, _PROTOCOL, _MORE_FLAGS = 1, 2, 3, 12, 15
+_CONFIRMED: Final = Struct("=I12x")
+"""struct nda_cacheinfo: the clock ticks since the last sign of life."""
+_LOOPBACK: Final = 1
 _OUR_PROTOCOL: Final = bytes((18,))
 """It marks the pinned entries, so that the next worker can remove them. `ip` shows it as keepalived."""
-_NONE, _STALE, _FAILED, _NO_ARP, _PERMANENT = 0, 0x04, 0x20, 0x40, 0x80
+_NONE, _INCOMPLETE, _STALE, _FAILED, _NO_ARP, _PERMANENT = 0, 0x01, 0x04, 0x20, 0x40, 0x80
 _PROBE: Final = 0x10
 """State: probe the machine now. Packets to it do not wait for the answer."""
 _KNOWN: Final = 0xDE
@@ -100,6 +108,54 @@ class NeighborEntries:
         with suppress(KernelError), closing(Netlink(NETLINK_ROUTE)) as netlink:
             ours = [place for place in pinned if _read_entry(netlink, *place).flags & _PINNED]
             netlink.transact([(_RTM_DELNEIGH, 0, _message(*place)) for place in ours], "remove a neighbor entry")
+
+
+class SignsOfLife:
+    """When some neighbors last answered ARP, neighbor discovery, or a TCP connection of this machine.
+
+    It reads their entries once. Addresses are packed. All methods raise KernelError.
+    """
+
+    def __init__(self, addresses: Collection[bytes]) -> None:
+        self._entries: dict[bytes, tuple[int, _Entry]] = {}
+        """The device and the entry of each neighbor that the kernel can ask."""
+        if not addresses:
+            return
+        packets = [Packet(ip_address(address)) for address in addresses]
+        with closing(Netlink(NETLINK_ROUTE)) as netlink:
+            for packet, hop in zip(packets, next_hops(packets), strict=True):
+                if hop is None or hop[1] is not None or hop[0] == _LOOPBACK:
+                    continue
+                entry = _read_entry(netlink, hop[0], packet.destination)
+                if entry.state == _NONE and not entry.flags & _PINNED:
+                    _ask(netlink, _message(hop[0], packet.destination, _NONE, _USE))
+                elif not entry.state & (_NO_ARP | _PERMANENT) and not entry.flags & _PINNED:
+                    self._entries[packet.destination.packed] = hop[0], entry
+
+    def read_ages(self) -> dict[bytes, float]:
+        """Return the microseconds since each sign of life; infinity if the kernel does not know the MAC address.
+
+        It lacks this machine, those behind a router, static entries, and those that were missing in the table.
+        """
+        tick = SECOND / os.sysconf("SC_CLK_TCK")
+        return {
+            address: _CONFIRMED.unpack(entry.details[_CACHE_INFO])[0] * tick if entry.state & _KNOWN else math.inf
+            for address, (_, entry) in self._entries.items()
+        }
+
+    def ask(self, addresses: Iterable[bytes]) -> None:
+        """Let the kernel ask for these neighbors, unless it is already asking."""
+        for address in addresses:
+            index, entry = self._entries[address]
+            if entry.state not in (_INCOMPLETE, _PROBE):
+                wanted = (_PROBE, 0) if entry.state & _KNOWN else (_NONE, _USE)
+                with closing(Netlink(NETLINK_ROUTE)) as netlink:
+                    _ask(netlink, _message(index, ip_address(address), *wanted))
+
+
+def _ask(netlink: Netlink, body: bytes) -> None:
+    """A refusal, as by a full table, leaves no entry. So it does not look like silence."""
+    netlink.transact([(_RTM_NEWNEIGH, NLM_F_CREATE, body)], "ask for a neighbor")
 
 
 class Neighbor:

@@ -3,7 +3,7 @@
 | topic | modules |
 |---|---|
 | **The status** | |
-| its classes; those for the daemon itself | `status`, `daemon_snapshot` |
+| its classes; those for the daemon itself, and for dead real servers | `status`, `daemon_snapshot`, `reset_servers` |
 | the classes for other directors, and whether one would take over | `others` |
 | dataclasses to JSON and back; times of day in that JSON | `codec`, `json_times` |
 | the protocol and client of the control socket; finding the daemon | `control`, `selection` |

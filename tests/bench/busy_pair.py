@@ -25,7 +25,7 @@ OPEN = 16 * BATCH
 def for_keepalived(text: str) -> str:
     """Replace the keywords that only pyvrrp has by the kernel's sync daemon."""
     text = re.sub(r"auth_hmac \{[^}]*\}", "", text)
-    text = re.sub(r"(keep_connections|share_drains|track_virtual_servers|track_gateway).*", "", text)
+    text = re.sub(r"(keep_connections|reset_broken_\w+|share_drains|track_virtual_servers|track_gateway).*", "", text)
     return f"global_defs {{\n    lvs_sync_daemon eth0 inst main\n}}\n{text}"
 
 

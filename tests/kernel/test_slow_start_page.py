@@ -33,7 +33,7 @@ def bed(tmp_path: Path) -> Iterator[InitBed]:
 
 def start(bed: InitBed, text: str) -> None:
     """Start a director that expects no other one."""
-    bed.start(re.sub(r"keep_connections|share_drains", "", text))
+    bed.start(re.sub(r"keep_connections|reset_broken_connections|share_drains", "", text))
     bed.until(lambda: bed.directors["d1"].holds(VIP) and bed.in_use(), what="d1 balances")
 
 

@@ -157,7 +157,7 @@ def install(site: AnsibleProject, first: BootedDirector, second: BootedDirector)
     site.run(block("sh", "pyvrrp init"))
     site.secrets.update(re.findall(r"hex:(\w{16})", (site.folder / "first.conf").read_text()))
     assert site.secrets
-    site.run("sed -i.complete -E '/^virtual_server/,$d; /keep_connections|share_drains|track_virtual/d' *.conf")
+    site.run("sed -i.complete -E '/^virtual_server/,$d; /keep_conn|reset_broken|share_drains|track_virtual/d' *.conf")
     site.configure("--check")
     for director in (first, second):
         director(f"[ ! -e /usr/bin/pyvrrp ]; [ ! -e {CONF} ]")

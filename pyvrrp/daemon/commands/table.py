@@ -118,7 +118,8 @@ async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.extensions.real_servers import report
 
     shared = await daemon.services.shared_drains()
-    return await report.run(daemon.running, arguments, shared.queries.read if shared else None)
+    uncounted = () if daemon.services.link is None else daemon.services.link.uncounted_servers
+    return await report.run(daemon.running, arguments, shared.queries.read if shared else None, uncounted)
 
 
 @_command(

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable, Generator, Sequence
-from contextlib import suppress
 from typing import Final
 
 from pyvrrp.errors import KernelError, reason_of
@@ -53,6 +52,9 @@ class IpvsTracker:
         self._takeover: Generator[bool, None, None] | None = None
         self._taken_over_at = now if copies else -math.inf
         """After a takeover, IPVS does not count the idle connections as active."""
+        self.has_uncounted_copies = bool(copies)
+        """Whether such connections can still exist."""
+        self._copy_timeout = max(map(ipvs.timeout, copies or ()), default=0)
         if copies is not None:
             for record in copies:
                 self.connections.add(record, now, now + lifetime(ipvs.timeout(record)))
@@ -63,6 +65,11 @@ class IpvsTracker:
     def is_complete(self) -> bool:
         """Whether all open connections are known, up to the limit."""
         return self._polls.coverage is Coverage.COMPLETE
+
+    @property
+    def is_taking_over(self) -> bool:
+        """Whether it still updates the copies in the kernel."""
+        return self._takeover is not None
 
     @property
     def warnings(self) -> list[str]:
@@ -92,8 +99,10 @@ class IpvsTracker:
         polls, reports, former_error = self._polls, self._reports, self._reports.error
         is_busy = reports.read(now, is_complete=self.is_complete)
         if self._takeover is not None:
-            with suppress(OSError, KernelError):  # there is no IPVS; the backup has reported other causes
-                is_busy |= next(self._takeover, False)
+            try:
+                is_busy |= next(self._takeover)
+            except (StopIteration, OSError, KernelError):  # there is no IPVS; the backup has reported other causes
+                self._takeover = None
         try:
             if polls.large_at is None:
                 reports.stop()
@@ -150,6 +159,7 @@ class IpvsTracker:
         connections.remove(entry for entry in connections if entry.expires_at < now)
         if connections.overflow is not None and connections.overflow.expires_at < now:
             connections.overflow = None
+        self.has_uncounted_copies = now < self._taken_over_at + lifetime(self._copy_timeout)
         is_counted = counters.active and now > self._taken_over_at + lifetime(counters.timeout)
         if connections.overflow is not None and is_counted:
             connections.trim(counters.active)

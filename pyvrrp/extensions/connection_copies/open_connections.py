@@ -51,6 +51,10 @@ class OpenConnections:
         """The number of TCP and SCTP connections."""
         return len(self._ranks[0])
 
+    @property
+    def established_entries(self) -> Iterable[Entry]:
+        return self._ranks[0].values()
+
     def add(self, record: bytes, now: float, expires_at: float) -> None:
         """Add an open connection, or confirm a known one."""
         rank, flow = _rank(record), ipvs.flow(record)

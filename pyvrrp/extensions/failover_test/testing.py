@@ -239,8 +239,10 @@ class FailoverTest:
         finally:
             self._running.test = None
             self._finish_drains()
-            if self._is_handed_over and not (asyncio.current_task() or self.task).cancelling():  # the daemon stops
-                await self._running.reapply()
+            if not (asyncio.current_task() or self.task).cancelling():  # otherwise the daemon stops
+                self._daemon.services.status_changed()  # a takeover must reset the connections again
+                if self._is_handed_over:
+                    await self._running.reapply()
         report = add_result(self._report, self._gateway.histories)
         text = f"failover test {report.ending.verb}"
         reason = f"{report.reason}; the test only connected" if report.only_connected else report.reason

@@ -29,13 +29,14 @@ from pyvrrp.extensions.link.place import (
     BindingPool,
     DirectorPlace,
     Keys,
+    PoolSettings,
     find_place,
     has_mixed_families,
     resets_connections,
     shared_address,
     vrrp_devices,
 )
-from pyvrrp.extensions.link.supervisor_reports import HEARD, INTERNET, RESET_STATE
+from pyvrrp.extensions.link.supervisor_reports import HEARD, INTERNET, POOL_STATE, RESET_STATE, PoolState
 from pyvrrp.extensions.peers.other_directors import Peer, may_have_released_vips
 from pyvrrp.extensions.peers.pair import Pair
 from pyvrrp.kernel.timer import monotonic
@@ -76,7 +77,7 @@ class ConnectionsProcess(StateFollower):
         log: Log,
         deprecate: Deprecate | None = None,
         read_units: Callable[[], Sequence[OtherUnit]] = tuple,
-        is_testing: Callable[[], bool] = bool,
+        is_testing: Callable[[], bool] = lambda: False,
     ) -> None:
         """Only drains need `deprecate`. `read_units` returns the units of this director, for the others. `is_testing`
         returns whether `pyvrrp failover --test` runs."""
@@ -86,6 +87,8 @@ class ConnectionsProcess(StateFollower):
         self._reset_settings: SettingsMaker | None = None
         """It exists while `reset_broken_connections` is in effect."""
         self._resets: ResetsSnapshot | None = None
+        self._pool_settings: PoolSettings | None = None
+        self._pools = PoolState()
         self._instance: VrrpInstance | None = None
         self._is_balancer = self._has_servers = self._has_mixed_families = False
         self._services: tuple[str, ...] = ()
@@ -232,8 +235,17 @@ class ConnectionsProcess(StateFollower):
             self.stored_data_questions.receive(topic, peer, text)
 
     @property
+    def uncounted_servers(self) -> Sequence[str]:
+        """See `PoolState.uncounted`."""
+        return self._pools.uncounted
+
+    @property
     def reports(self) -> dict[str, object]:
-        own = {"connections": self._state, "internet": self._internet, "resets": self._resets}
+        resets = self._resets
+        if resets is not None:
+            problem = "; ".join(filter(None, (resets.problem, self._pools.problem)))
+            resets = replace(resets, problem=problem)
+        own = {"connections": self._state, "internet": self._internet, "resets": resets}
         return {**own, "drains": self.drain_snapshots, **self._pair.reports}
 
     def configure(self, config: Config) -> None:
@@ -244,8 +256,11 @@ class ConnectionsProcess(StateFollower):
         self._has_servers = bool(config.virtual_servers)
         self._is_balancer = self._has_servers and config.can_copy_ipvs
         self._has_mixed_families = self._is_balancer and has_mixed_families(config)
-        self._binding_pools = ()
+        self._binding_pools, self._pool_settings = (), None
         if self._is_balancer:
+            from pyvrrp.extensions.resets.settings import pool_settings
+
+            self._pool_settings = pool_settings(config)
             self._binding_pools = binding_pools(config, partial(self._workers.snapshot, "checkers"))
         self._own_name = config.global_defs.router_id or os.uname().nodename
         endpoints = (virtual.key.endpoint for virtual in config.virtual_servers)
@@ -266,7 +281,7 @@ class ConnectionsProcess(StateFollower):
         if self._instance is None:
             self.abort_drains("a reload has removed keep_connections")
             self.stop()
-            self._state = None
+            self._state, self._pools = None, PoolState()
             self._pair.forget()
         else:
             self._messages |= self._pair.configure(config)
@@ -285,11 +300,16 @@ class ConnectionsProcess(StateFollower):
             messages=(),
             devices=(),
             binding_pools=(),
+            pools=None,
         )
 
     def privileges(self, desired: DirectorPlace) -> frozenset[str]:
-        """Both keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
-        needs = {"dhcp_address": desired.dhcp_address, "reset_broken_connections": desired.resets}
+        """These keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
+        needs = {
+            "dhcp_address": desired.dhcp_address,
+            "reset_broken_connections": desired.resets,
+            "virtual_server": desired.pools,
+        }
         return frozenset(keyword for keyword, settings in needs.items() if settings is not None)
 
     def desired(self, status: dict[str, Any] | None) -> DirectorPlace | None:
@@ -309,6 +329,11 @@ class ConnectionsProcess(StateFollower):
         if self._reset_settings is not None:
             drained = () if self._drains is None else self._drains.addresses
             resets = self._reset_settings.make(status["instances"], drained, is_testing=self._is_testing())
+        pools = None
+        if self._pool_settings is not None:
+            from pyvrrp.extensions.resets.settings import with_held_vips
+
+            pools = with_held_vips(self._pool_settings, status["instances"])
         return place and replace(
             place,
             messages=tuple(self._messages.items()),
@@ -317,6 +342,7 @@ class ConnectionsProcess(StateFollower):
             has_mixed_families=self._has_mixed_families,
             binding_pools=() if place.is_master else self._binding_pools,
             resets=resets,
+            pools=pools,
         )
 
     def reported(self, snapshot: ConnectionsSnapshot) -> None:
@@ -389,6 +415,9 @@ class ConnectionsProcess(StateFollower):
         if word == RESET_STATE:
             if self._reset_settings is not None:
                 self._resets = from_json(ResetsSnapshot, json.loads(text), lenient=True)
+            return
+        if word == POOL_STATE:
+            self._pools = from_json(PoolState, json.loads(text), lenient=True)
             return
         if word != HEARD:
             super()._received(word, text)

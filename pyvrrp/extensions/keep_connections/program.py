@@ -28,6 +28,7 @@ from pyvrrp.runtime.helper_process import become_nobody, frames, log, run
 
 if TYPE_CHECKING:
     from pyvrrp.extensions.dhcp.internet import Internet
+    from pyvrrp.extensions.resets.pool_runner import PoolRunner
     from pyvrrp.extensions.resets.runner import ResetRunner
 
 
@@ -35,6 +36,7 @@ async def _main() -> None:
     supervisor = SupervisorReports()
     internet: Internet | None = None
     resets: ResetRunner | None = None
+    pools: PoolRunner | None = None
     table: Conntrack | None = None
     role: Master | Backup | None = None
     tracker: IpvsTracker | None = None
@@ -59,7 +61,9 @@ async def _main() -> None:
                 from pyvrrp.extensions.resets.runner import ResetRunner
 
                 resets = ResetRunner(supervisor, messages)
-            if place.dhcp_address is not None or place.resets is not None:
+            if place.pools is not None:
+                from pyvrrp.extensions.resets.pool_runner import PoolRunner
+            if place.dhcp_address is not None or place.resets is not None or place.pools is not None:
                 capabilities.append("CAP_NET_RAW")
             with suppress(KernelError):  # the tracker reports it if it needs the file
                 sync_sysctls.keep_open()
@@ -72,10 +76,15 @@ async def _main() -> None:
         supervisor.instance = place.instance
         if resets is not None:
             resets.configure(place.resets)  # before the link closes, so that the next master gets the last list
+        if pools is not None and place.pools is not None and place.is_master:
+            pools.configure(place.pools)
+        elif pools is not None:
+            pools.close()  # before the backup starts the sync daemon that both use
+            pools = None
         before = present
         # A change of these fields must not restart the role, which would send all copies again.
         present = replace(
-            place, messages=(), held_addresses=(), binding_pools=(), resets=place.resets and ResetSettings()
+            place, messages=(), held_addresses=(), binding_pools=(), pools=None, resets=place.resets and ResetSettings()
         )
         if isinstance(role, Backup) and not place.is_master:
             role.hold(place.held_addresses)
@@ -102,6 +111,10 @@ async def _main() -> None:
             supervisor.event(Level.INFO, f"{len(copies):,} continue")
         role = Master(place, table, supervisor, messages, None if isinstance(role, Master) else copies, tracker)
         del copies  # it can be large
+        if pools is None and tracker is not None and place.pools is not None:
+            pools = PoolRunner(supervisor, tracker, place.pools)
+    if pools is not None:
+        pools.close()
     if isinstance(role, Master):
         await role.send_last_changes()
     if internet is not None:

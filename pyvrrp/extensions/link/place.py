@@ -69,6 +69,19 @@ class ResetSettings:
 
 
 @frozen(kw_only=True)
+class PoolSettings:
+    """What the master must know to send tickles to the clients of pools."""
+
+    devices: tuple[tuple[str, str], ...] = ()
+    """Each VIP of which this director is the master, with its device."""
+    drained: tuple[str, ...] = ()
+    """The addresses of the drained real servers."""
+    sorry_servers: tuple[tuple[str, int], ...] = ()
+    resets: bool = False
+    """Whether `reset_broken_connections` is in effect."""
+
+
+@frozen(kw_only=True)
 class DirectorPlace:
     instance: str
     """The instance with the keyword."""
@@ -106,6 +119,8 @@ class DirectorPlace:
     """A change makes the directors connect again, so that this one gets the orders that it has ignored."""
     resets: ResetSettings | None = None
     """It is None unless `reset_broken_connections` is in effect."""
+    pools: PoolSettings | None = None
+    """It is None unless `is_balancer` is true."""
 
 
 def find_place(

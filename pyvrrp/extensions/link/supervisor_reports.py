@@ -6,7 +6,9 @@ import json
 from typing import Final
 
 from pyvrrp.core.notes import Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.messages import RESETS
+from pyvrrp.observe.reset_servers import ResetServer
 from pyvrrp.observe.status import ConnectionsSnapshot
 from pyvrrp.runtime.helper_process import send
 from pyvrrp.supervision.state_follower import ASK, tell_event, tell_state
@@ -19,6 +21,18 @@ INTERNET: Final = "internet"
 """Prefix of a line with the snapshot of `dhcp_address`; alone: it has ended."""
 RESET_STATE: Final = "resets"
 """Prefix of a line with the snapshot of `reset_broken_connections`."""
+POOL_STATE: Final = "pools"
+"""Prefix of a line with a `PoolState`."""
+
+
+@frozen(kw_only=True)
+class PoolState:
+    """What the master has done for the clients of pools."""
+
+    told: tuple[ResetServer, ...] = ()
+    uncounted: tuple[str, ...] = ()
+    """The addresses of the real servers whose counters may lack idle connections from before a takeover."""
+    problem: str = ""
 
 
 class SupervisorReports:

@@ -33,13 +33,14 @@ async def run(
     running: RunningConfig,
     arguments: Mapping[str, JSON],
     ask_masters: Callable[[LocalServer], Awaitable[Reading]] | None,
+    uncounted: Collection[str] = (),
 ) -> JSON:
-    """Return a `Reading`. Only `share_drains` can ask the masters."""
+    """Return a `Reading`. Only `share_drains` can ask the masters. For `uncounted`, see `PoolState`."""
     virtual_name = arguments.get("from")
     server = await LocalServer.find(
         running, str(arguments["server"]), None if virtual_name is None else str(virtual_name)
     )
-    reading = await server.read() if ask_masters is None else await ask_masters(server)
+    reading = await server.read(uncounted) if ask_masters is None else await ask_masters(server)
     return to_json(reading)
 
 
@@ -55,6 +56,7 @@ class LocalServer:
         self._instances = {instance.name: instance for instance in instances}
         found = list(find(running.config, name, virtual_server))
         self.is_loopback = any(real.endpoint.address.is_loopback for _, real in found)
+        self._addresses = {str(real.endpoint.address) for _, real in found}
         self._pools = list({virtual.key: virtual for virtual, _ in found}.values())
         self._served: list[VirtualServer] = []
         """The pools whose clients come to this director."""
@@ -102,24 +104,24 @@ class LocalServer:
                 missing.append(name)
         return missing
 
-    async def read(self) -> Reading:
+    async def read(self, uncounted: Collection[str] = ()) -> Reading:
         """Report on all its pools as this director sees them."""
-        report = await self._report(self._pools)
+        report = await self._report(self._pools, uncounted)
         if report is None:
             return SILENT_WORKER
         masters = (self._instances[name].master_address for name in self.unknown_masters(()))
         return Reading(reports=(report,), unasked_masters=tuple(dict.fromkeys(filter(None, masters))))
 
-    async def report_as_master(self) -> ServerReport | None:
+    async def report_as_master(self, uncounted: Collection[str] = ()) -> ServerReport | None:
         """Report on the pools whose clients come to this director. None: the worker does not answer."""
-        report = await self._report(self._served)
+        report = await self._report(self._served, uncounted)
         if report is None:
             return None
         owners = (self._instances[name] for name in self._owners)
         is_new_master = any(owner.acts_as_master and monotonic() - owner.since < _SETTLE_TIME for owner in owners)
-        return replace(report, is_settling=is_new_master and report.inactive > 0)
+        return replace(report, is_settling=report.is_settling or (is_new_master and report.inactive > 0))
 
-    async def _report(self, pools: Sequence[VirtualServer]) -> ServerReport | None:
+    async def _report(self, pools: Sequence[VirtualServer], uncounted: Collection[str]) -> ServerReport | None:
         workers = self._running.workers
         if not pools or not any(worker.role == "checkers" for worker in workers):
             return ServerReport()
@@ -129,6 +131,7 @@ class LocalServer:
         now = monotonic()
         lvs = from_json(LvsSnapshot, json.loads(text), lenient=True)
         report = report_on(lvs, self.name, _names(pools), now)
+        report = replace(report, is_settling=not self._addresses.isdisjoint(uncounted))
         marked = pools_with_unbound_copies(self._running.config, self._served)
         if not marked:
             return report

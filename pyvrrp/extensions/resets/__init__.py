@@ -1,8 +1,10 @@
-"""Tells waiting clients about a takeover (`reset_broken_connections`). `core` decides.
+"""Tells waiting clients about a takeover or a dead real server (`reset_broken_connections`). `core` decides.
 
-Only a configuration with the keyword loads it.
+Without the keyword, only a director that copies the connections of IPVS loads a part of it, for the count of a drain.
 
 - `settings`: what the supervisor tells the helper
 - `runner`: the helper's task, which lists the sockets, exchanges the messages, and closes sockets
+- `pool_runner`: the master's task for the connections of pools
+- `problems`: the errors of both tasks
 - `sender`: sends the tickles, and lets the answers pass the firewall
 """

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import errno
-from collections.abc import Iterable, Iterator
-from contextlib import closing, contextmanager, suppress
+from collections.abc import Iterable
+from contextlib import closing, suppress
 from dataclasses import replace
 from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.core.notes import Level
-from pyvrrp.errors import KernelError
 from pyvrrp.extensions.link.director_link import PORT
 from pyvrrp.extensions.link.messages import RESET_LISTS, RESET_REPORT, Messages
 from pyvrrp.extensions.link.place import ResetSettings
@@ -21,6 +20,7 @@ from pyvrrp.extensions.resets.core.machine import Resets
 from pyvrrp.extensions.resets.core.messages import Report
 from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, BATCH_SIZE
 from pyvrrp.extensions.resets.core.situation import Situation
+from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
 from pyvrrp.extensions.resets.sender import Sender, send_probes
 from pyvrrp.kernel import tcp_sockets
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
@@ -44,7 +44,6 @@ _CLOSE_RETRY_TIME: Final[Micros] = MINUTE
 _POLL_SECONDS: Final = 0.05
 _SAME_TAKEOVER: Final[Micros] = 15 * SECOND
 """The newest connections of the old master can arrive this much later than the others."""
-_NEWS_TIME: Final[Micros] = 10 * MINUTE
 _READ, _LIST, _CLOSE, _SEND, _PROBE = "read", "list", "close", "send", "probe"
 """The operations that the kernel can refuse."""
 
@@ -73,9 +72,7 @@ class ResetRunner:
         """The numbers of connections that are not in the log yet."""
         self._told = 0
         self._told_at: Micros | None = None
-        self._problems: dict[str, str] = {}
-        """The last error of each operation."""
-        self._failed_at: Micros = 0
+        self._problems = Problems(supervisor)
         self._snapshot: ResetsSnapshot | None = None
 
     def configure(self, settings: ResetSettings | None) -> None:
@@ -156,7 +153,7 @@ class ResetRunner:
             self._log_closed()
         self._send_tickles(at)
         if probes := machine.take_probes(at):
-            with self._attempt(_PROBE):
+            with self._problems.attempt(_PROBE):
                 send_probes(probes, self._devices)
         self._report_state(at)
         times = (
@@ -176,11 +173,11 @@ class ResetRunner:
         self._survey_at = at + _HEARTBEAT
         self._closing, self._socket_ids = [], None
         situation = Situation()  # nothing is reset without facts
-        with self._attempt(_READ):
+        with self._problems.attempt(_READ):
             situation = self._read_situation()
         machine.update(at, situation)
         if situation.has_moved_since(before) or (at >= self._list_at and machine.may_have_sockets):
-            with self._attempt(_LIST):
+            with self._problems.attempt(_LIST):
                 self._list_sockets(at)
         if self._settings is not None and len(situation.held) < len(self._settings.held):
             self._survey_at = at + _HEARTBEAT // 5  # the VRRP worker is still adding the VIPs
@@ -223,7 +220,7 @@ class ResetRunner:
     # The resets
 
     def _close(self, at: Micros, connections: list[Way]) -> None:
-        with self._attempt(_CLOSE):
+        with self._problems.attempt(_CLOSE):
             if self._socket_ids is None:
                 self._socket_ids = _read_socket_ids(self._devices)
             tcp_sockets.destroy([self._socket_ids[way] for way in connections if way in self._socket_ids])
@@ -233,7 +230,7 @@ class ResetRunner:
 
     def _close_local_clients(self) -> None:
         if connections := self._machine.take_local_clients():
-            with self._attempt(_CLOSE):
+            with self._problems.attempt(_CLOSE):
                 addresses = {address for way in connections for address in (way.source, way.destination)}
                 sockets = _read_socket_ids(addresses)
                 # If the server's end is here too, the client has connected again from the same port.
@@ -256,31 +253,14 @@ class ResetRunner:
                 if errors[failed].errno == errno.EADDRNOTAVAIL:  # the VIP may just have moved on
                     self._survey(at)
                 if failed.destination in self._machine.situation.held:
-                    self._fail(_SEND, errors[failed])
+                    self._problems.fail(_SEND, errors[failed])
         if self._newly_told and not self._machine.schedule.has_untold:
             self._supervisor.event(Level.INFO, describe_told(self._newly_told))
             is_same_takeover = self._told_at is not None and at - self._told_at < _SAME_TAKEOVER
             self._told = self._newly_told + (self._told if is_same_takeover else 0)
             self._newly_told, self._told_at = 0, at
 
-    @contextmanager
-    def _attempt(self, operation: str) -> Iterator[None]:
-        try:
-            yield
-        except KernelError as error:
-            self._fail(operation, error)
-        else:
-            self._problems.pop(operation, None)
-
-    def _fail(self, operation: str, error: KernelError) -> None:
-        """Log an error, unless the last attempt has failed too."""
-        if operation not in self._problems:
-            self._supervisor.event(Level.WARNING, f"reset_broken_connections {error}")
-        self._problems[operation], self._failed_at = str(error), monotonic()
-
     def _report_state(self, at: Micros) -> None:
-        if at - self._failed_at >= _NEWS_TIME:  # some operations are tried again only at the next takeover
-            self._problems.clear()
         snapshot = ResetsSnapshot(
             instance=self._supervisor.instance,
             listed=len(self._machine.shared),
@@ -288,8 +268,8 @@ class ResetRunner:
             has_partner=self._machine.others.has_connected(at),
             told=self._told,
             told_at=self._told_at,
-            is_recent=self._told_at is not None and at - self._told_at < _NEWS_TIME,
-            problem="; ".join(self._problems.values()),
+            is_recent=self._told_at is not None and at - self._told_at < NEWS_TIME,
+            problem=self._problems.describe(at),
         )
         if snapshot != self._snapshot:
             self._snapshot = snapshot

@@ -43,17 +43,10 @@ class Sender:
     def send(self, at: Micros, tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dict[Way, KernelError]:
         """Return the errors of the tickles that were not sent. `devices` has the device of each VIP."""
         self._admit(at, [tickle.connection for tickle in tickles])
-        by_vip: dict[bytes, list[Tickle]] = {}
-        for tickle in tickles:
-            by_vip.setdefault(tickle.connection.destination, []).append(tickle)
-        errors: dict[Way, KernelError] = {}
-        for vip, of_vip in by_vip.items():
-            try:
-                with _open(vip, devices[vip]) as sock:
-                    errors |= _send(sock, of_vip)
-            except KernelError as error:
-                errors |= dict.fromkeys((tickle.connection for tickle in of_vip), error.copy())
-        return errors
+        return send_tickles(tickles, devices)
+
+    def close(self) -> None:
+        self._table.close()
 
     def _admit(self, at: Micros, connections: Sequence[Way]) -> None:
         refused = set(range(len(connections)))
@@ -78,6 +71,21 @@ class Sender:
 
 def _entry(way: Way) -> Connection:
     return Connection(conntrack.TCP, 0, 0, way, way.reverse(), conntrack.OPEN, (0, 0), 0)
+
+
+def send_tickles(tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dict[Way, KernelError]:
+    """Like `Sender.send`, but it leaves conntrack alone."""
+    by_vip: dict[bytes, list[Tickle]] = {}
+    for tickle in tickles:
+        by_vip.setdefault(tickle.connection.destination, []).append(tickle)
+    errors: dict[Way, KernelError] = {}
+    for vip, of_vip in by_vip.items():
+        try:
+            with _open(vip, devices[vip]) as sock:
+                errors |= _send(sock, of_vip)
+        except KernelError as error:
+            errors |= dict.fromkeys((tickle.connection for tickle in of_vip), error.copy())
+    return errors
 
 
 def send_probes(connections: Sequence[Way], devices: Mapping[bytes, str]) -> None:

@@ -1,12 +1,13 @@
-"""Collects in the supervisor what the helper must know for `reset_broken_connections`."""
+"""Collects in the supervisor what the helper must know for `reset_broken_connections`, and about pools."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pyvrrp.core.drain.ports import balanced_ports
-from pyvrrp.extensions.link.place import ResetSettings
+from pyvrrp.extensions.link.place import PoolSettings, ResetSettings, resets_connections
 from pyvrrp.model.vrrp import State
 from pyvrrp.runtime.takeover_time import acts_as_master
 
@@ -45,3 +46,20 @@ def _devices(states: Iterable[Mapping[str, Any]]) -> dict[str, str]:
 
 def _hears_master(state: Mapping[str, Any]) -> bool:
     return state["state"] == State.BACKUP.name and bool((state["last_advert"] or 0) > state["since"])
+
+
+def pool_settings(config: Config) -> PoolSettings:
+    """Return what only a reload or a command changes."""
+    drained, sorry_servers = set(), set()
+    for virtual in config.virtual_servers:
+        if any(real.drained for real in virtual.real_servers.kinds()):
+            drained |= {str(endpoint.address) for endpoint, real in virtual.real_servers.places() if real.drained}
+        if virtual.sorry_server is not None:
+            sorry_servers.add((str(virtual.sorry_server.endpoint.address), virtual.sorry_server.endpoint.port))
+    return PoolSettings(
+        drained=tuple(sorted(drained)), sorry_servers=tuple(sorted(sorry_servers)), resets=resets_connections(config)
+    )
+
+
+def with_held_vips(settings: PoolSettings, states: Iterable[Mapping[str, Any]]) -> PoolSettings:
+    return replace(settings, devices=tuple(_devices(filter(acts_as_master, states)).items()))

@@ -90,7 +90,9 @@ class Pair:
                 ("    higher_prio_send_advert", "a master that yields tells the new one, which then"),
                 ("", "announces the address to the routers again"),
             ]
-        if self.services and self.key is not None:
+        if self.key is not None and any(pool.has_tcp for pool in self.pools):
+            lines.append(("    reset_broken_connections", "the clients of a dead server get a reset"))
+        elif self.key is not None and self.services:
             lines.append(("    reset_broken_connections", "waiting clients learn of a failover at once"))
         if self.pools and self.key is not None:
             lines.append(("    share_drains", "pyvrrp drain and undrain reach all directors"))

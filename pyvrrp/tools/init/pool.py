@@ -69,6 +69,10 @@ class Pool:
         return profile
 
     @property
+    def has_tcp(self) -> bool:
+        return Protocol.TCP in self.profile.protocols
+
+    @property
     def server_ports(self) -> list[int]:
         return list(dict.fromkeys(server.port for server in self.servers))
 
@@ -162,6 +166,11 @@ class Pool:
             yield profile.protocol_hint.format(port=self.servers[0].port)
         if profile.hint:
             yield profile.hint
+        if self.has_tcp:
+            yield (
+                "IPVS forgets a TCP connection that is idle for 15 minutes."
+                " Clients that keep connections open need a keepalive with a shorter interval."
+            )
         if self.is_persistent:
             yield (
                 "For passive FTP, the director also forwards all TCP ports from 1024 to the real servers."

@@ -84,11 +84,11 @@ class Queries:
     async def read(self, server: LocalServer) -> Reading:
         """Report on each pool of the server as its master sees it."""
         if not self._can_ask_masters(server):
-            return await server.read()
+            return await server.read(self._link.uncounted_servers)
         replies = await self._ask(server, None)
         if problem := _silent_masters(server, replies):
             return Reading(problem=problem)
-        own = await server.report_as_master()
+        own = await server.report_as_master(self._link.uncounted_servers)
         if own is None:
             return SILENT_WORKER
         theirs = [replace(reply.report, director=director) for director, reply in replies.items()]
@@ -194,7 +194,7 @@ class Queries:
         except BadRequestError:
             return ""
         is_asked = server.mastered or (query.unless_last and server.served_keys)
-        report = await server.report_as_master() if is_asked else None
+        report = await server.report_as_master(self._link.uncounted_servers) if is_asked else None
         if report is None:
             return ""
         reason = None

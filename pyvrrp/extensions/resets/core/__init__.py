@@ -15,4 +15,10 @@ A connection is a `Way`: the addresses and ports of the packets from the client.
 - `tickles`: the packets
 - `schedule`: when each client gets which tickle
 - `machine`: combines them
+
+The connections of pools are records of `wire.ipvs_connections`, which the master has anyway.
+
+- `pools`: whether the real server of a connection gets new ones
+- `dead_servers`: when its connections are broken, and when they may be
+- `recount`: the tickles that let a drain count idle connections after a takeover
 """

@@ -140,7 +140,7 @@ def test_only_a_worker_that_receives_copies_gets_the_pools(prefix: str, role: st
     instance = "vrrp_instance web {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"
     process = ConnectionsProcess(Mock(snapshot=lambda _: None), Mock(), Mock())
     process.configure(config_of(instance + pool("fwmark 7", 80), prefix))
-    place = process.desired({"instances": [state(state=role, master_address=None)]})
+    place = process.desired({"instances": [state(state=role, master_address=None, addresses=[])]})
     assert [found.marks for found in place.binding_pools] == marks
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from typing import Any
 from unittest.mock import AsyncMock, Mock
@@ -90,3 +91,16 @@ def test_whether_the_vips_stay_on_the_other_director(
 ) -> None:
     instance = replace(HEALTHY, state=state, effective_priority=100, master_priority=other_priority, preempt=preempt)
     assert failover_tests._stays_backup(instance) is stays
+
+
+async def test_a_test_is_announced_before_it_hands_over(daemon: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise the new master would reset the connections."""
+    announced = []
+
+    async def hand_over() -> int:
+        return len(announced)
+
+    monkeypatch.setattr(failover_tests, "FailoverTest", lambda *_, **__: Mock(task=asyncio.create_task(hand_over())))
+    daemon.services.status_changed = lambda: announced.append(daemon.running.test)
+    assert await failover_tests.run(daemon, {"name": "web"}) == 1
+    assert announced == [daemon.running.test]

@@ -108,6 +108,8 @@ class FakeDirector:
     def __init__(self, site: FakeSite) -> None:
         self.site, self.is_master, self.changed_at = site, True, 0.0
         self.seconds_as_backup = 0.0
+        self.announced: list[object] = []
+        """The test that ran at each `status_changed`."""
         self.config = load(source(instance(MASTER.name, more=site.more))).config
         self.vips = VipMaker(self.config).vips(self.config.vrrp_instances[0], (), is_here=True)
         self.observed, self.master_macs, self.wrong_sources = {}, {}, site.wrong_sources
@@ -192,6 +194,7 @@ def play(site: FakeSite, monkeypatch: pytest.MonkeyPatch) -> tuple[Report, FakeD
     monkeypatch.setattr(forwarding, "_has_default_route", AsyncMock(return_value=True))
     monkeypatch.setattr(forwarding, "_ask_in_child", director.probe)
     services = SimpleNamespace(link=director if site.link else None, questions=None)
+    services.status_changed = lambda: director.announced.append(director.test)
     daemon: Any = SimpleNamespace(running=director, services=services, history=Mock())
 
     async def run() -> Report:
@@ -323,6 +326,7 @@ def test_the_result(name: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.C
     output = capsys.readouterr().out
     assert report.ending is ending, output
     assert words in output
+    assert director.announced == [None], "the other directors must learn that the test has ended"
     assert report.is_back == director.is_master
     assert director.is_master or site.tracker_recovers
 

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from pyvrrp.extensions.keep_connections import program
-from pyvrrp.extensions.link.place import ResetSettings
+from pyvrrp.extensions.link.place import PoolSettings, ResetSettings
 from pyvrrp.runtime.traits import traits_of
 from pyvrrp.supervision.processes.workers import Workers
 
@@ -25,6 +25,7 @@ class Task:
     held_addresses: tuple = ()
     binding_pools: tuple = ()
     resets: ResetSettings | None = None
+    pools: PoolSettings | None = None
 
 
 @pytest.fixture
@@ -75,6 +76,8 @@ def play(monkeypatch):
     monkeypatch.setattr("pyvrrp.extensions.dhcp.internet.Internet", uplink)
     resets = Mock(configure=lambda settings: steps[-1].append("list"), stop=step("close sockets"))
     monkeypatch.setattr("pyvrrp.extensions.resets.runner.ResetRunner", lambda *_: resets)
+    pools = Mock(configure=lambda _: steps[-1].append("new pools"), close=lambda: steps[-1].append("leave pools"))
+    monkeypatch.setattr("pyvrrp.extensions.resets.pool_runner.PoolRunner", lambda *_: pools)
     monkeypatch.setattr("pyvrrp.extensions.dhcp.uplink.restore", lambda _: steps[-1].append("restore"))
 
     async def play(*tasks):
@@ -105,6 +108,18 @@ async def test_the_copies_and_the_uplink_do_not_wait_for_the_resets_at_a_stop(pl
     """The resets wait for the takeover. A copy that arrived after it would come too late for the next packet."""
     steps = await play(Task(True, "eth1", resets=ResetSettings()))
     assert steps[-1] == ["last copies", "remove", "restore", "close sockets", "stop"]
+
+
+async def test_the_next_master_gets_the_last_list_before_the_link_closes(play) -> None:
+    steps = await play(Task(True, resets=ResetSettings()), Task(False, resets=ResetSettings()))
+    assert steps[1] == ["list", "stop", "Backup"]
+
+
+async def test_only_a_master_watches_the_pools_and_a_drain_does_not_restart_it(play) -> None:
+    roles = ((True, ()), (True, ("10.0.0.1",)), (False, ()))
+    tasks = (Task(is_master, is_balancer=True, pools=PoolSettings(drained=drained)) for is_master, drained in roles)
+    assert await play(*tasks) == [["Master"], ["new pools"], ["leave pools", "stop", "Backup"], ["stop"]]
+    program.become_nobody.assert_called_once_with("CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE", "CAP_NET_RAW")
 
 
 async def test_the_checkers_stop_after_the_last_connections_are_copied(monkeypatch: pytest.MonkeyPatch) -> None:

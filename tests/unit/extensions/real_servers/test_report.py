@@ -64,6 +64,14 @@ async def test_a_new_master_does_not_trust_its_count_yet(age: int, is_settling: 
     assert report.is_settling == is_settling
 
 
+async def test_the_count_is_not_trusted_until_the_idle_clients_have_answered() -> None:
+    server = local_server(["192.0.2.1 80"], ["MASTER"], age=MINUTE)
+    address = server.name.partition(":")[0]
+    for uncounted, is_settling in (((address,), True), (("10.9.9.9",), False)):
+        assert (await server.report_as_master(uncounted)).is_settling == is_settling
+        assert (await server.read(uncounted)).reports[0].is_settling == is_settling
+
+
 async def test_a_silent_worker_does_not_mean_that_there_are_no_connections() -> None:
     reading = await local_server(["192.0.2.1 80"], ["MASTER"], answers=False).read()
     assert reading.problem == "the checkers worker does not answer"

@@ -290,6 +290,13 @@ def test_the_steps_have_numbers_and_real_servers_need_no_pyvrrp(tmp_path: Path, 
     assert ("check its setup:\n     pyvrrp doctor --real-server" in said) == (method != "NAT")
 
 
+@pytest.mark.parametrize(("port", "has_tcp"), [("80", True), ("5432", True), ("53", True), ("514/udp", False)])
+def test_the_clients_of_a_tcp_pool_get_resets_and_need_a_keepalive(tmp_path: Path, port: str, has_tcp: bool) -> None:
+    done = init(tmp_path / "a", tmp_path / "b", *VIP, "--server", f"192.0.2.21:{port}")
+    assert written(tmp_path / "b").options.reset_broken_connections == has_tcp
+    assert ("idle for 15 minutes" in " ".join(done.stdout.split())) == has_tcp
+
+
 def test_an_internet_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("pyvrrp.tools.init.options.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
     first, second = tmp_path / "a.conf", tmp_path / "b.conf"

@@ -82,6 +82,7 @@ class SimulatedSupervisor:
         """The machines whose checks fail only on this director."""
         self.is_connected = self.answers = self.runs_checks = self.shares_drains = True
         self.running = self.workers = self.services = self
+        self.link, self.uncounted_servers = self, ()
         self.listeners: dict[str, Callable[[str, str], None]] = {}
         self.published: dict[str, str] = {}
         self.own_title, self.other_directors = address, ()

@@ -1,0 +1,288 @@
+"""The master's task for the connections of pools: it feeds `core.dead_servers` and `core.recount`, and obeys them."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+from collections import Counter, deque
+from contextlib import closing, suppress
+from ipaddress import ip_address
+from socket import IPPROTO_TCP
+from typing import Final
+
+from pyvrrp.core.notes import Level
+from pyvrrp.errors import KernelError
+from pyvrrp.extensions.connection_copies.ipvs_tracker import IpvsTracker
+from pyvrrp.extensions.link.place import PoolSettings
+from pyvrrp.extensions.link.supervisor_reports import POOL_STATE, PoolState, SupervisorReports
+from pyvrrp.extensions.resets.core.dead_servers import LOOK_INTERVAL, DeadServers
+from pyvrrp.extensions.resets.core.pools import Server, Service, Standing, Table
+from pyvrrp.extensions.resets.core.recount import Recount
+from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, Schedule
+from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
+from pyvrrp.extensions.resets.sender import Sender, send_tickles
+from pyvrrp.kernel import ipvs_connections
+from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.neighbor import SignsOfLife
+from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.timer import monotonic
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.observe.codec import to_json_text
+from pyvrrp.observe.reset_servers import ResetServer
+from pyvrrp.runtime.helper_process import send, start_task
+from pyvrrp.time_units import MILLISECOND, MINUTE, SECOND, Micros, seconds
+from pyvrrp.wire import ipvs_connections as ipvs
+from pyvrrp.wire.connections import Way
+
+_TABLE: Final = Throttle(factor=50, maximum=30.0)
+_LISTING: Final = Throttle(factor=200, minimum=2.0, maximum=60.0)
+_URGENT_LISTING: Final = Throttle(factor=10, maximum=5.0)
+"""After a change of the table."""
+_REFUSALS_AT_ONCE: Final = 1000
+_REFUSAL_TIME: Final[Micros] = 100 * MILLISECOND
+"""A thread of the kernel replaces the entries. The answer to an earlier tickle would go to the dead server."""
+_RECEIVER_TIME: Final[Micros] = 2 * SECOND
+"""That thread stays for this long after its last record."""
+_MAX_NAMED: Final = 10
+"""The number of servers in `pyvrrp show`."""
+_READ, _ASK, _REFUSE, _SEND, _PROBE = "read", "ask", "refuse", "send", "probe"
+"""The operations that the kernel can refuse."""
+
+_Cause = tuple[str, str]
+"""A real server, and why its connections are broken."""
+
+
+class PoolRunner:
+    """It exists as long as the tracker of the master."""
+
+    def __init__(self, supervisor: SupervisorReports, tracker: IpvsTracker, settings: PoolSettings) -> None:
+        self._supervisor, self._tracker = supervisor, tracker
+        self._problems = Problems(supervisor)
+        self._servers = DeadServers()
+        self._recount = Recount(monotonic() if tracker.has_uncounted_copies else None)
+        self._look_at = self._table_at = self._listed_at = 0
+        self._listing_seconds = 0.0
+        """The CPU time of the last listing of the connections."""
+        self._must_list = True
+        self._condemned: deque[tuple[bytes, _Cause]] = deque()
+        """The records whose entries must be replaced."""
+        self._receiver: ipvs_connections.Receiver | None = None
+        self._refused_at: Micros = 0
+        self._broken, self._doubtful = Schedule(), Schedule()
+        self._sender = Sender()
+        self._untold: dict[Way, _Cause] = {}
+        self._newly_told: Counter[_Cause] = Counter()
+        self._told: list[ResetServer] = []
+        self._state: PoolState | None = None
+        """The first report replaces that of a helper that has crashed."""
+        self._changed = asyncio.Event()
+        self._settings = PoolSettings()
+        self._devices: dict[bytes, str] = {}
+        """The device of each VIP of which this director is the master."""
+        self.configure(settings)
+        self._task = start_task(self._run())
+
+    def configure(self, settings: PoolSettings) -> None:
+        if settings == self._settings:
+            return
+        if not settings.resets:
+            self._servers = DeadServers()
+        self._settings, self._must_list = settings, True
+        self._devices = {ip_address(vip).packed: device for vip, device in settings.devices}
+        self._servers.drained = {ip_address(address).packed for address in settings.drained}
+        self._servers.sorry_servers = {Server(ip_address(host).packed, port) for host, port in settings.sorry_servers}
+        for schedule in (self._broken, self._doubtful):
+            schedule.keep(lambda way: way.destination in self._devices)
+        self._changed.set()
+
+    def close(self) -> None:
+        self._task.cancel()
+        self._close_receiver()
+        self._sender.remove_entries(None, _KnownFlows(self._tracker))
+        self._sender.close()
+        self._publish(PoolState())
+
+    async def _run(self) -> None:
+        while True:
+            self._changed.clear()
+            due_at = self._step(monotonic())
+            with suppress(TimeoutError):
+                async with asyncio.timeout(seconds(max(due_at - monotonic(), 0))):
+                    await self._changed.wait()
+
+    def _step(self, at: Micros) -> Micros:
+        """Do what is due, and return the time of the next step."""
+        self._count_for_drains(at)
+        if at >= self._look_at:
+            self._look_at = at + LOOK_INTERVAL
+            if self._settings.resets and not self._tracker.is_taking_over:
+                self._look(at)
+            self._sender.remove_entries(at, _KnownFlows(self._tracker))
+        self._refuse(at)
+        self._tickle_broken(at)
+        self._tickle_doubtful(at)
+        self._report_state(at)
+        is_idle = not self._settings.resets and self._recount.is_done
+        times = (
+            at + MINUTE if is_idle else self._look_at,
+            at + BATCH_INTERVAL if self._condemned else None,
+            self._broken.due_at,
+            self._doubtful.due_at,
+        )
+        return min(time for time in times if time is not None)
+
+    def _list_connections(self, at: Micros) -> dict[ipvs.Route, list[bytes]]:
+        """Return the records of the TCP connections to the VIPs of this master."""
+        timer = CpuTimer()
+        routes = ipvs.by_route(entry.record for entry in self._tracker.connections.established_entries)
+        self._listed_at, self._listing_seconds = at, timer.seconds()
+        return {
+            route: records
+            for route, records in routes.items()
+            if route.protocol == IPPROTO_TCP and route.vip in self._devices
+        }
+
+    def _count_for_drains(self, at: Micros) -> None:
+        if self._recount.needs_connections(at):
+            self._recount.note_connections(self._list_connections(at))
+        if not self._tracker.has_uncounted_copies:
+            self._recount.forget()
+        if not self._tracker.is_taking_over:  # that makes the entries inactive
+            records = self._recount.take_doubtful(at, self._servers.drained, is_sending=self._doubtful.has_untold)
+            self._doubt(at, list(filter(self._tracker.connections.knows, records)))
+
+    def _doubt(self, at: Micros, records: list[bytes]) -> None:
+        self._doubtful.add(at, (way for way in map(_way, records) if way.destination in self._devices))
+
+    # Dead servers
+
+    def _look(self, at: Micros) -> None:
+        servers = self._servers
+        if at >= self._table_at:
+            timer = CpuTimer()
+            with self._problems.attempt(_READ):
+                self._must_list |= servers.note_table(at, _read_table())
+            self._table_at = at + round(_TABLE.pause(timer.seconds()) * SECOND)
+        if _READ in self._problems:  # nothing is reset without facts
+            return
+        may_find_more = not servers.is_all_well or not self._tracker.is_complete
+        pause = (_URGENT_LISTING if self._must_list else _LISTING).pause(self._listing_seconds)
+        if (self._must_list or may_find_more) and seconds(at - self._listed_at) >= pause:
+            servers.note_connections(self._list_connections(at))
+            self._must_list = False
+        with self._problems.attempt(_ASK):
+            signs = SignsOfLife(servers.addresses)
+            decisions = servers.look(at, signs.read_ages())
+            self._doubt(at, decisions.doubtful)
+            if decisions.broken:
+                self._condemn(at, decisions.broken)
+            signs.ask(decisions.questions)
+
+    def _condemn(self, at: Micros, broken: dict[ipvs.Route, Standing]) -> None:
+        """The table may be some seconds old, and a server that has returned to it gets new connections."""
+        table, routes = _read_table(), self._list_connections(at)
+        self._servers.note_table(at, table)
+        self._must_list = True
+        for route, standing in broken.items():
+            if self._servers.standing(route) is standing:
+                protocol = "ARP" if len(route.server) == 4 else "neighbor discovery"
+                reason = "it has left the pool" if standing is Standing.REMOVED else f"it does not answer {protocol}"
+                cause = str(Endpoint(ip_address(route.server), route.server_port)), reason
+                self._condemned.extend((record, cause) for record in routes.get(route, ()))
+
+    def _refuse(self, at: Micros) -> None:
+        """Replace the next entries, so that this kernel gets the packets of their clients, and resets them."""
+        if not self._condemned:
+            if at - self._refused_at >= _RECEIVER_TIME:
+                self._close_receiver()
+            return
+        connections, self._refused_at = self._tracker.connections, at
+        batch = (self._condemned.popleft() for _ in range(min(len(self._condemned), _REFUSALS_AT_ONCE)))
+        # A client may have connected to another server from the same port meanwhile.
+        causes = {
+            record: cause
+            for record, cause in batch
+            if record in connections and ipvs.virtual_address(record) in self._devices
+        }
+        with self._problems.attempt(_REFUSE):
+            self._receiver = self._receiver or ipvs_connections.Receiver()
+            self._receiver.add([ipvs.refusing(*ipvs.client_and_vip(record)) for record in causes])
+            for record, cause in causes.items():
+                connections.end(record)
+                self._untold[_way(record)] = cause
+            self._broken.add(at + _REFUSAL_TIME, map(_way, causes))
+        if _REFUSE in self._problems:  # the next verdict tries again
+            self._condemned.clear()
+
+    def _close_receiver(self) -> None:
+        if self._receiver is not None:
+            self._receiver.close()
+            self._receiver = None
+
+    # The tickles
+
+    def _tickle_broken(self, at: Micros) -> None:
+        known = _KnownFlows(self._tracker)
+        if tickles := [tickle for tickle in self._broken.take_batch(at) if tickle.connection not in known]:
+            errors = self._sender.send(at, tickles, self._devices)
+            sent = (tickle.connection for tickle in tickles if tickle.connection not in errors)
+            self._newly_told.update(self._untold.pop(way) for way in sent if way in self._untold)
+            self._note_errors(_SEND, errors, "reset_broken_connections")
+        if not self._condemned and not self._broken.has_untold:
+            for (address, reason), count in self._newly_told.items():
+                told = ResetServer(address=address, reason=reason, connections=count, at=at)
+                self._supervisor.event(Level.INFO, told.text)
+                self._told = [*self._told, told][-_MAX_NAMED:]
+            self._newly_told, self._untold = Counter(), {}
+
+    def _tickle_doubtful(self, at: Micros) -> None:
+        """These connections may work. A plain ACK would create an entry in conntrack that lacks the real server."""
+        if tickles := [tickle for tickle in self._doubtful.take_batch(at) if tickle.has_syn]:
+            self._note_errors(_PROBE, send_tickles(tickles, self._devices), "this director")
+
+    def _note_errors(self, operation: str, errors: dict[Way, KernelError], subject: str) -> None:
+        """With EADDRNOTAVAIL, the VIP has just moved on."""
+        if error := next((error for error in errors.values() if error.errno != errno.EADDRNOTAVAIL), None):
+            self._problems.fail(operation, error, subject)
+
+    def _report_state(self, at: Micros) -> None:
+        self._told = [told for told in self._told if at - told.at < NEWS_TIME]
+        uncounted = tuple(str(ip_address(address)) for address in sorted(self._recount.uncounted))
+        self._publish(PoolState(told=tuple(self._told), uncounted=uncounted, problem=self._problems.describe(at)))
+
+    def _publish(self, state: PoolState) -> None:
+        if state != self._state:
+            self._state = state
+            send(POOL_STATE, to_json_text(state))
+
+
+class _KnownFlows:
+    """The connections that IPVS balances now. A client that was reset can return from the same port."""
+
+    def __init__(self, tracker: IpvsTracker) -> None:
+        self._connections = tracker.connections
+
+    def __contains__(self, way: object) -> bool:
+        return isinstance(way, Way) and self._connections.knows(ipvs.refusing(*way))
+
+
+def _way(record: bytes) -> Way:
+    return Way(*ipvs.client_and_vip(record))
+
+
+def _read_table() -> Table:
+    """Raises KernelError."""
+    if not ipvs_connections.is_loaded():
+        return {}
+    table: dict[Service, dict[Server, bool]] = {}
+    with closing(LinuxIpvs()) as kernel:
+        for key, (_, servers) in kernel.table().items():
+            if key.endpoint is None:
+                service = Service(mark=key.fwmark)
+            elif key.protocol == IPPROTO_TCP:
+                service = Service(key.endpoint.address.packed, key.endpoint.port)
+            else:
+                continue
+            weights = {Server(real.address.packed, real.port): entry.weight > 0 for real, entry in servers.items()}
+            table.setdefault(service, {}).update(weights)  # a mark can have a service for each IP version
+    return table

@@ -1,0 +1,43 @@
+"""What the real neighbor table says about living, dead and distant machines."""
+
+from __future__ import annotations
+
+import math
+from contextlib import closing
+from ipaddress import ip_address
+
+import pytest
+
+from pyvrrp.kernel.neighbor import SignsOfLife
+from pyvrrp.time_units import SECOND
+from tests.topology.helpers.net import Net, inside
+from tests.waiting import until
+
+pytestmark = pytest.mark.root
+
+
+@pytest.mark.parametrize(("prefix", "length", "distant"), [("192.0.2.", 24, "10.0.0.1"), ("2001:db8::", 64, "fd00::1")])
+def test_only_a_neighbor_that_is_asked_can_be_silent(prefix: str, length: int, distant: str) -> None:
+    own, server, static = (f"{prefix}{number}" for number in (1, 2, 3))
+    with closing(Net()) as net:
+        net.add_bridge("br0")
+        director, host = net.add_host("director"), net.add_host("server")
+        for machine, address in ((director, own), (host, server)):
+            machine.set_sysctls("net.ipv6.conf.default.accept_dad=0")
+            net.connect(machine, "eth0", "br0", f"{address}/{length}")
+        director.run_ip(f"route add default via {server}", f"neighbor add {static} lladdr 02:00:00:00:00:03 dev eth0")
+
+        def ask() -> float:
+            with inside(director.namespace):
+                signs = SignsOfLife([ip_address(address).packed for address in (own, server, static, distant)])
+                ages = signs.read_ages()
+                signs.ask(ages)
+            assert ages.keys() <= {ip_address(server).packed}
+            return next(iter(ages.values()), math.nan)
+
+        until(lambda: ask() < SECOND, "each question renews the sign of life", lasting=2)
+        net.switch.run_ip(f"link set {net.port(host, 'eth0')} nomaster")
+        until(lambda: ask() == math.inf, "the kernel gives up")
+        net.switch.run_ip(f"link set {net.port(host, 'eth0')} master br0")
+        until(lambda: ask() < SECOND, "it answers again")
+        assert "PERMANENT" in director.run("ip", "neighbor", "show", static)

@@ -1,0 +1,212 @@
+"""The master's task for the connections of pools, with a fake kernel."""
+
+from __future__ import annotations
+
+import errno
+import json
+import math
+from dataclasses import replace
+from ipaddress import ip_address
+from unittest.mock import Mock
+
+import pytest
+
+from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
+from pyvrrp.extensions.link.place import PoolSettings
+from pyvrrp.extensions.resets import pool_runner
+from pyvrrp.extensions.resets.core.pools import Server, Service
+from pyvrrp.extensions.resets.settings import pool_settings
+from pyvrrp.time_units import SECOND
+from pyvrrp.wire import ipvs_connections as ipvs
+from pyvrrp.wire.connections import Way
+from tests.unit.config.helpers.files import loaded
+
+VIP, FIRST, OTHER = (ip_address(text).packed for text in ("192.0.2.10", "10.0.0.1", "10.0.0.2"))
+SETTINGS = PoolSettings(devices=(("192.0.2.10", "eth0"),), resets=True)
+
+
+def way(number: int) -> Way:
+    return Way((0xC6120000 + number).to_bytes(4), VIP, 40000, 80)
+
+
+def record(number: int, server: bytes = FIRST, protocol: int = 6) -> bytes:
+    return ipvs.RECORDS[ipvs.IPV4].pack(
+        ipvs.IPV4, 0, protocol, 36, 0, 1, 40000, 80, 80, 0, 900, *way(number)[:2], server
+    )
+
+
+class Master:
+    """Each of two servers has a TCP connection, and the first one also an SCTP association."""
+
+    def __init__(
+        self, monkeypatch: pytest.MonkeyPatch, settings: PoolSettings, *, has_taken_over: bool = False
+    ) -> None:
+        self.at = 1000 * SECOND
+        self.servers = {Server(FIRST, 80): True, Server(OTHER, 80): True}
+        self.ages = {FIRST: 0.0, OTHER: 0.0}
+        self.kernel = kernel = Mock(**{"sender.send.return_value": {}, "send_tickles.return_value": {}})
+        kernel.signs.read_ages = lambda: self.ages
+        kernel.read_table.side_effect = lambda: {Service(VIP, 80): dict(self.servers)}
+        monkeypatch.setattr(pool_runner, "_read_table", kernel.read_table)
+        monkeypatch.setattr(pool_runner, "Sender", lambda: kernel.sender)
+        monkeypatch.setattr(pool_runner, "send_tickles", kernel.send_tickles)
+        monkeypatch.setattr(pool_runner, "send", kernel.tell_supervisor)
+        monkeypatch.setattr(pool_runner, "start_task", lambda work: work.close() or Mock())
+        monkeypatch.setattr(pool_runner, "monotonic", lambda: self.at)
+        monkeypatch.setattr(pool_runner, "CpuTimer", lambda: Mock(seconds=float))
+        monkeypatch.setattr(pool_runner, "SignsOfLife", lambda _: kernel.signs)
+        monkeypatch.setattr(pool_runner.ipvs_connections, "Receiver", lambda: kernel.receiver)
+        self.connections = OpenConnections()
+        self.add(record(1), record(2, OTHER), record(3, protocol=132))
+        self.tracker = Mock(connections=self.connections, is_taking_over=False, has_uncounted_copies=has_taken_over)
+        self.runner = pool_runner.PoolRunner(Mock(), self.tracker, settings)
+        self.run(1)
+
+    def add(self, *records: bytes) -> None:
+        for each in records:
+            self.connections.add(each, 0, math.inf)
+
+    def run(self, seconds: float) -> None:
+        end = self.at + round(seconds * SECOND)
+        while self.at < end:
+            self.at = min(max(self.runner._step(self.at), self.at + 1000), end)
+
+    def lose_power(self) -> None:
+        self.servers[Server(FIRST, 80)], self.ages[FIRST] = False, math.inf
+
+    @property
+    def refused(self) -> list[bytes]:
+        return [each for call in self.kernel.receiver.add.call_args_list for each in call.args[0]]
+
+    @property
+    def told(self) -> list[Way]:
+        return [tickle.connection for call in self.kernel.sender.send.call_args_list for tickle in call.args[1]]
+
+    @property
+    def asked(self) -> list[Way]:
+        tickles = [tickle for call in self.kernel.send_tickles.call_args_list for tickle in call.args[0]]
+        assert all(tickle.has_syn for tickle in tickles)
+        return [tickle.connection for tickle in tickles]
+
+    @property
+    def state(self) -> dict:
+        return json.loads(self.kernel.tell_supervisor.call_args.args[1])
+
+
+def test_the_entries_of_a_dead_server_are_replaced_before_its_clients_are_told(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.lose_power()
+    master.run(30)
+    master.kernel.signs.ask.assert_any_call([FIRST])
+    assert (master.refused, master.told) == ([ipvs.refusing(*way(1))], [way(1)] * 4)
+    names = [call[0] for call in master.kernel.method_calls]
+    assert names.index("receiver.add") < names.index("sender.send") < names.index("receiver.close")
+    assert record(1) not in master.connections, "the backups must drop their copies"
+    (told,) = master.state["told"]
+    assert (told["address"], told["connections"], told["reason"]) == ("10.0.0.1:80", 1, "it does not answer ARP")
+
+
+def test_a_client_that_returns_from_the_same_port_gets_no_more_tickles(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.lose_power()
+    master.run(12)
+    master.add(record(1, OTHER))
+    master.run(30)
+    assert master.told == [way(1)]
+
+
+@pytest.mark.parametrize("change", [{"resets": False}, {"devices": ()}, {"sorry_servers": (("10.0.0.2", 80),)}])
+def test_nothing_is_reset_without_the_keyword_the_vip_or_a_witness(
+    monkeypatch: pytest.MonkeyPatch, change: dict
+) -> None:
+    master = Master(monkeypatch, replace(SETTINGS, **change))
+    master.lose_power()
+    master.run(30)
+    assert master.refused == master.told == master.asked == []
+
+
+def test_nothing_is_reset_while_the_table_cannot_be_read(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.lose_power()
+    master.run(2)
+    master.kernel.read_table.side_effect = KernelError(errno.ENOMEM, "list IPVS", KernelFault.OTHER, "no memory")
+    master.run(30)
+    assert master.refused == []
+    assert "no memory" in master.state["problem"]
+
+
+def test_a_refusal_of_the_kernel_is_reported_and_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.kernel.receiver.add.side_effect = [KernelError(errno.ENOENT, "add", KernelFault.OTHER, "no cls_bpf"), None]
+    master.lose_power()
+    master.run(15)
+    assert ("no cls_bpf" in master.state["problem"], master.told) == (True, [])
+    master.run(10)
+    assert (master.state["problem"], set(master.told)) == ("", {way(1)})
+
+
+def test_the_clients_of_a_returned_server_only_get_tickles(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.lose_power()
+    master.run(5)
+    master.ages[FIRST] = 0
+    master.run(30)
+    assert (master.refused, master.told, master.asked) == ([], [], [way(1)] * 3)
+
+
+def test_a_healthy_pool_is_not_listed_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    monkeypatch.setattr(ipvs, "by_route", listing := Mock())
+    master.run(100)
+    listing.assert_not_called()
+
+
+@pytest.mark.slow
+def test_20000_clients_are_told_within_5_seconds_after_the_verdict(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.add(*map(record, range(10, 20_009)))
+    master.lose_power()
+    master.run(12 + 5)
+    assert len(set(master.told)) == master.state["told"][0]["connections"] == 20_000
+
+
+@pytest.mark.parametrize("resets", [True, False])
+def test_a_drain_after_a_takeover_asks_the_clients_of_its_server_once(
+    monkeypatch: pytest.MonkeyPatch, resets: bool
+) -> None:
+    settings = replace(SETTINGS, resets=resets)
+    master = Master(monkeypatch, settings, has_taken_over=True)
+    master.add(record(4))  # it began during the takeover
+    master.run(60)
+    master.add(record(5))
+    assert (master.asked, master.state["uncounted"]) == ([], ["10.0.0.1", "10.0.0.2"])
+    master.runner.configure(replace(settings, drained=("10.0.0.1",)))
+    master.run(2)
+    assert master.state["uncounted"] == ["10.0.0.1", "10.0.0.2"], "the answers may be on their way"
+    master.run(60)
+    assert (master.asked, master.state["uncounted"]) == ([way(1), way(4)] * 3, ["10.0.0.2"])
+    master.tracker.has_uncounted_copies = False
+    master.run(1)
+    assert master.state["uncounted"] == []
+
+
+def test_no_client_is_asked_before_its_entry_is_inactive(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS, has_taken_over=True)
+    master.tracker.is_taking_over = True
+    master.runner.configure(replace(SETTINGS, drained=("10.0.0.1",)))
+    master.run(20)
+    assert (master.asked, "10.0.0.1" in master.state["uncounted"]) == ([], True)
+
+
+def test_a_drain_without_a_takeover_sends_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, replace(SETTINGS, drained=("10.0.0.1",)))
+    for has_weight in (False, True):
+        master.servers[Server(FIRST, 80)] = has_weight
+        master.run(30)
+    assert master.asked == master.told == []
+
+
+def test_the_settings_name_the_sorry_servers() -> None:
+    text = "virtual_server 192.0.2.10 80 {\nprotocol TCP\nsorry_server 10.0.0.9 81\nreal_server 10.0.0.1 80 {\n}\n}\n"
+    assert pool_settings(loaded(text).config) == PoolSettings(sorry_servers=(("10.0.0.9", 81),))
