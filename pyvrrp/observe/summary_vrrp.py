@@ -61,7 +61,7 @@ def addresses(status: Status, whole: Status) -> list[Sentence]:
     successors, earlier, unheard = status.successors, status.earlier_backups, status.unheard_masters
     failures, groups, closed = status.other_failures, _split_groups(whole), closed_port_failures(status.closed_ports)
     without_master, cut_off = whole.faults_without_master, whole.cut_off_masters
-    roles = RoleScripts(whole.instances)
+    roles, replicas = RoleScripts(whole.instances), status.replicas
     without_ipv6 = {(vip.instance, vip.address): vip.cause for vip in whole.disabled_ipv6}
     for instance in with_error_lines(status.instances, whole):
         there = failures.get(instance.name)
@@ -69,6 +69,9 @@ def addresses(status: Status, whole: Status) -> list[Sentence]:
             usual = _in_fault(instance, is_abandoned=instance.name in without_master)
         elif instance.is_master and not (instance.second_master_address or instance.second_master):
             usual = _master(instance, whole, successors.get(instance.name), there, roles)
+            if instance.name in replicas and usual.check == "takeover":
+                text = f"This machine has {{}}; {replicas[instance.name]} has a database replica."
+                usual = Sentence(text, Style.GOOD)
             if instance.name in cut_off:
                 usual = _cut_off_master(cut_off[instance.name])
         else:
@@ -214,6 +217,8 @@ def _situation(instance: InstanceSnapshot, status: Status, earlier: str | None) 
 
 def _in_fault(instance: InstanceSnapshot, *, is_abandoned: bool) -> Sentence:
     """`is_abandoned`: whether no other director is master either."""
+    if instance.replica_checks and not is_abandoned:
+        return Sentence("This machine has a database replica, and gets {} when that becomes the primary.", Style.CALM)
     text, style = f"This machine cannot have {{}}: {describe_own_fault(instance)}.", Style.WARN
     if is_abandoned:
         text, style = f"{text} It hears no master, so clients are probably not served.", Style.BAD

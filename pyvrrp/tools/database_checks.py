@@ -36,6 +36,7 @@ class Result(IntEnum):
 
     WRITABLE = 0
     READ_ONLY = 1
+    """`workers.vrrp.replicas` reads from the message whether that is a healthy replica."""
     CANNOT_ASK = 2
     """On the director that has the VIP, the check prints the same message, but exits with 0."""
     DOWN = 3
@@ -62,6 +63,8 @@ class DatabaseCheck:
     down: str
     offline: str = ""
     """The pattern for a database that admits the check, but no ordinary client."""
+    not_ready: str = ""
+    """The pattern for a database that refuses writes, but is no healthy replica. It is tried after `read_only`."""
     replica_state: str = "read-only"
     password_file: str = ""
     password_format: str = ""
@@ -85,6 +88,7 @@ class DatabaseCheck:
             "case $answer in",
             self.offline and f"{self.offline}) echo {name} is down: {OFFLINE}; exit {Result.DOWN};;",
             f"{self.read_only}) echo {name} is {self.replica_state}; exit {Result.READ_ONLY};;",
+            self.not_ready and f"{self.not_ready}) echo {name} is not ready; exit {Result.READ_ONLY};;",
             f"{self.writable}) exit {Result.WRITABLE};;",
             f"{self.down}) echo {name} is down: $answer; exit {Result.DOWN};;",
             f"*) echo cannot ask {name}: $answer; {cannot_ask};;",
@@ -136,7 +140,8 @@ MARIADB: Final = DatabaseCheck(
     setup=f"export MYSQL_HOME={_DIRECTORY}",
     # A node of Galera that has lost its cluster refuses BEGIN with error 1047.
     query=f"echo select @@read_only // {_GALERA_QUERY} | {_SQL_CLIENT}",
-    read_only=f"*read_only:?1*|*read_only:?ON*|*read_only:?NO_LOCK*|*ERROR?1047*|{_BLOCKED_DONOR}",
+    read_only="*read_only:?1*|*read_only:?ON*|*read_only:?NO_LOCK*",
+    not_ready=f"*ERROR?1047*|{_BLOCKED_DONOR}",
     writable="*read_only:?0*|*read_only:?OFF*",
     # Newer clients also use the number 2002 if the database is full. Error 3032 is the offline_mode of MySQL.
     down="*ERROR?200[23]*Can?t?connect*|*ERROR?3032*",
@@ -177,7 +182,8 @@ PATRONI: Final = DatabaseCheck(
     ),
     query="{client} -gisS -m 3 --noproxy * $patroni/primary",
     options=r"(?: --(?:cacert|cert|key) /[\w./@-]+| --proto-default https| -k| --insecure)*",
-    read_only="HTTP/1.??503*",
+    read_only="HTTP/1.??503*state?:??running*",
+    not_ready="HTTP/1.??503*",
     writable="HTTP/1.??200*role*",
     down="curl:??7?*",
     replica_state="not the leader",

@@ -245,6 +245,8 @@ def _pool_metrics(service: VirtualServerSnapshot) -> PoolMetrics:
             not (service.quorum_up or service.failing_open) and len(servers) < len(service.real_servers)
         ),
         failing_open=int(service.failing_open),
+        no_server_answers=int(service.no_server_answers),
+        half_open=int(service.half_open_since is not None),
         at_uthreshold=int(service.at_uthreshold),
         silent_servers=service.silent_servers,
         real_server=" ".join(server.address for server in servers),
@@ -320,6 +322,7 @@ def vrrp_families(vrrp: VrrpSnapshot, status: Status) -> Iterator[Family]:
     yield from _heard_masters(status)
     yield _failed_trackers(vrrp)
     yield _harmless_failures(vrrp)
+    yield from _replicas(status)
     yield from _gateways(status)
     yield from _tracked_pools(vrrp, status)
     yield from _helpers(status)
@@ -363,6 +366,18 @@ def _harmless_failures(vrrp: VrrpSnapshot) -> Family:
         for tracker in roles.harmless(instance, instance.failed_trackers):
             family.add(1, labels(_labels(instance), kind=tracker.kind, name=tracker.name))
     return family
+
+
+def _replicas(status: Status) -> Iterable[Family]:
+    here = Family("pyvrrp_vrrp_replica", "1 if only this script causes the FAULT, and finds a healthy database replica")
+    there = Family("pyvrrp_vrrp_replica_connected", "1 if this master knows a director with a healthy database replica")
+    replicas = status.replicas
+    for instance in status.instances:
+        for name in instance.replica_checks:
+            here.add(1, labels(_labels(instance), name=name))
+        if instance.name in replicas:
+            there.add(1, _labels(instance))
+    return here, there
 
 
 def _gateways(status: Status) -> Iterable[Family]:

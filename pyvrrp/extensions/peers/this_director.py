@@ -90,6 +90,7 @@ class ThisDirector:
             instance["name"]: [
                 *map(instance.get, _FACTS),
                 instance.get("sync_group"),
+                instance.get("replica_checks"),
                 instance["name"] in isolated,
                 self.disabled_forwarding,
                 self._disabled_ipv6.get(instance["name"]),
@@ -313,4 +314,5 @@ def _describe(
         sync_group=instance.get("sync_group"),
         is_last_resort=bool(instance.get("gives_way")),
         is_cut_off=bool(gateway and gateway["is_cut_off"]),
+        is_replica=bool(instance.get("replica_checks")),
     )

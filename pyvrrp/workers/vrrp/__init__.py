@@ -17,5 +17,6 @@
 | **Reports** | |
 | what follows a change of state; scripts, FIFOs and mails | `reports`, `notifier` |
 | VIPs that are on a backup, or missing on the master | `stray_addresses` |
+| the instances that only a healthy database replica keeps in FAULT | `replicas` |
 | the log lines of -D; a rate limit for the log; stalls | `detailed_log`, `log_throttle`, `stall_reports` |
 """

@@ -366,9 +366,11 @@ class VrrpRole(Role[VrrpSnapshot]):
         snapshot = replace(snapshot, reload_repairs=self._performer.repairs.snapshot())
         if self._devices.vmacs is not None:
             snapshot = replace(snapshot, devices=self._devices.vmacs.snapshot())
+        instances: Iterator[InstanceSnapshot] = map(self._performer.with_sending, self._router.instances())
         if self._trackers is not None:
             snapshot = replace(snapshot, trackers=self._trackers.snapshot())
-        return snapshot, map(self._performer.with_sending, self._router.instances())
+            instances = self._trackers.with_replicas(instances, snapshot.trackers)
+        return snapshot, instances
 
     def _known_directors(self) -> tuple[str, ...]:
         return known_directors(self._router.machines)

@@ -6,7 +6,7 @@ Their modules are imported only if the configuration uses them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
@@ -15,12 +15,13 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.core.vrrp.conditions import TRACKER_STATES
 from pyvrrp.core.vrrp.messages import Event, InterfaceChanged, InterfaceFacts, TrackerChanged
-from pyvrrp.core.vrrp.snapshot import TrackerSnapshot
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, TrackerSnapshot
 from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS
 from pyvrrp.kernel.link_state import LinkQuery
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import TRACKER_KINDS, LinkBeat, Tracker, TrackerKind
+from pyvrrp.workers.vrrp.replicas import find_replica_checks, mark_replicas
 
 if TYPE_CHECKING:
     from socket import socket
@@ -155,6 +156,13 @@ class Trackers:
                 add(Tracker.BFD, name, "coming up" if up is None else TRACKER_STATES[Tracker.BFD][up], detail)
                 found[-1] = replace(found[-1], is_pending=up is None or detail == NOT_UP)
         return tuple(found)
+
+    def with_replicas(
+        self, instances: Iterator[InstanceSnapshot], results: Iterable[TrackerSnapshot]
+    ) -> Iterator[InstanceSnapshot]:
+        """Add `replica_checks` to the instances. `results` is the last `snapshot`."""
+        checks = find_replica_checks(self._config.vrrp_scripts, results)
+        return mark_replicas(instances, checks) if checks else instances
 
     # Trackers by kind.
 

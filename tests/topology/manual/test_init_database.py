@@ -109,6 +109,18 @@ def test_the_vip_follows_the_primary(site: DatabasePair, program: str) -> None:
     if program == OURS:
         assert " is read-only" in " ".join(site.second.run("pyvrrp show").split())
 
+        def until_verdict(word: str) -> None:
+            def verdicts() -> set[str]:
+                return {one.run("pyvrrp status --plugin || true").split()[1] for one in (site.first, site.second)}
+
+            until(lambda: verdicts() == {word}, f"the plugin says {word} on both directors", within=60)
+
+        until_verdict("OK")
+        site.second.stop()
+        until_verdict("WARNING")
+        site.second.start()
+        until_verdict("OK")
+
     site.first.stop()
     site.until_nobody_has_vip()
     site.first.start()

@@ -20,27 +20,14 @@ from pyvrrp.tools.database_checks import (
     Result,
     recognize_check,
 )
+from tests.unit.tools.helpers.database_answers import DONOR, GALERA_NODE, VIP, run
 
-VIP = "192.0.2.10"
 HAS_VIP = f"2: eth0    inet {VIP}/24 scope global secondary eth0"
 ONLY_ON_LO = f"1: lo    inet {VIP}/32 scope global lo"
 FULL_BEFORE_TLS = (
     "ERROR 2002 (HY000): Received error packet before completion of TLS handshake."
     " The authenticity of the following error cannot be verified: 1040 - Too many connections"
 )
-GALERA_NODE = "@@read_only: 0\n*** 1. row ***\n@@wsrep_sst_method: "
-DONOR = "\n*** 1. row ***\nVariable_name: wsrep_local_state\n        Value: 2"
-
-
-def run(directory: Path, check: DatabaseCheck, **outputs: str) -> subprocess.CompletedProcess[str]:
-    """Run a check whose programs only print these texts, and record their arguments."""
-    for program, output in ({"client": "", "ip": "", "ss": ""} | outputs).items():
-        (directory / f"{program}.output").write_text(output)
-        (directory / program).write_text('#!/bin/sh\necho "$*" > $0.arguments; cat $0.output')
-        (directory / program).chmod(0o755)
-    text = check.shell_text("client", VIP).replace("/etc/keepalived", str(directory))
-    environment = {"PATH": f"{directory}:/usr/bin:/bin"}
-    return subprocess.run(["/bin/sh", "-c", text], capture_output=True, text=True, check=False, env=environment)
 
 
 @pytest.mark.parametrize("addresses", [HAS_VIP, ONLY_ON_LO, ""], ids=["master", "real server", "backup"])

@@ -19,7 +19,17 @@ from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.status import ConflictSnapshot, Status
 from pyvrrp.time_units import SECOND
-from tests.unit.observe.helpers.example_status import ANNOUNCED, DAEMON, EPOCH, EXAMPLE_STATUS, MASTER, NOW, WORST
+from tests.unit.observe.helpers.example_status import (
+    ANNOUNCED,
+    DAEMON,
+    EPOCH,
+    EXAMPLE_STATUS,
+    MASTER,
+    NOW,
+    OTHER,
+    READY,
+    WORST,
+)
 
 
 def metrics_text(status: Status | None, *, openmetrics: bool) -> bytes:
@@ -51,8 +61,11 @@ def complete_text() -> str:
     instances += (replace(ALONE, **HEARD, master_lacks=("192.0.2.10",), trackers=(tracker,), track_gateway=gateway),)
     role = replace(tracker, weight=5, failure="fails")
     instances += (replace(ALONE, name="reader", trackers=(role, replace(tracker, name="alive"))),)
+    instances += (replace(ALONE, name="replica", state="FAULT", replica_checks=("db",)),)
+    replica = replace(OTHER, instances=(replace(READY, addresses=(ADDRESS.ip,), state="FAULT", is_replica=True),))
     daemon = replace(WORST.daemon, workers=workers, reloads=(("complete", 2),), dropped=("192.0.2.11",))
-    status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances), other_directors=())
+    status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances))
+    status = replace(status, other_directors=(replica,))
     status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
     status = replace(status, kernel_tables=(KernelTable(CONNTRACK, 100, 512),))
     return metrics_text(status, openmetrics=False).decode()
