@@ -47,11 +47,9 @@ class KernelTable:
     """A table of the kernel that has a limit. When it is full, the kernel drops packets."""
 
     name: str
-    """`conntrack`, `neighbor_ipv4` or `neighbor_ipv6`."""
+    """`CONNTRACK`, or one of `NEIGHBORS`."""
     entries: int
-    """The number of its entries. All network namespaces share the neighbor tables."""
     limit: int
-    """The maximum number of entries."""
 
     @property
     def is_nearly_full(self) -> bool:
@@ -82,8 +80,8 @@ class KernelTable:
         return effect if self.is_full else f"at its limit, {effect}"
 
     @property
-    def warning(self) -> str:
-        return f"{self.state}: {self.effect}. Raise the sysctl {self.sysctl}"
+    def warning(self) -> str | None:
+        return f"{self.state}: {self.effect}. Raise the sysctl {self.sysctl}" if self.is_nearly_full else None
 
     @property
     def drop_reason(self) -> str:
@@ -103,7 +101,7 @@ class TableWarnings:
 
     def update(self, table: KernelTable) -> list[Log]:
         was_full = self._was_full.get(table.name)
-        if table.is_nearly_full and (was_full is None or (table.is_full and not was_full)):
+        if table.warning is not None and (was_full is None or (table.is_full and not was_full)):
             self._was_full[table.name] = table.is_full
             level, text = Level.WARNING, table.warning
         elif was_full is not None and table.entries < _CALM * table.limit:

@@ -123,7 +123,7 @@ class StatusReader:
         # An import opens a file, and the client may have got the last free descriptor.
         with self._release_descriptors():
             from pyvrrp.kernel.tables import read_tables
-            from pyvrrp.observe.status import Status
+            from pyvrrp.observe.status import Status, TableSnapshot
             from pyvrrp.site.disabled_ipv6 import find_disabled_ipv6
 
         parts = {_FIELDS[role]: text for role, (_, text) in answers.items() if text is not None}
@@ -135,7 +135,10 @@ class StatusReader:
             lvs=None,
             bfd=None,
             disabled_ipv6=find_disabled_ipv6(reading.config),
-            kernel_tables=read_tables(),
+            kernel_tables=tuple(
+                TableSnapshot(table.name, table.entries, table.limit, table.sysctl, table.warning)
+                for table in read_tables()
+            ),
             **reports,
         )
         return status_line(status, parts)

@@ -7,6 +7,7 @@ import pytest
 from pyvrrp.core.kernel_tables import CONNTRACK, NEIGHBORS, KernelTable
 from pyvrrp.errors import Severity
 from pyvrrp.exporters.web.prometheus import all_families, render
+from pyvrrp.observe.status import Status, TableSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict
 from pyvrrp.tools.diagnosis.director import full_tables
@@ -17,9 +18,14 @@ from tests.unit.tools.diagnosis.helpers.hosts import HOST
 INSTANCE = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.10/24\n}\n}\n"
 
 
+def status_with(table: KernelTable) -> Status:
+    snapshot = TableSnapshot(table.name, table.entries, table.limit, table.sysctl, table.warning)
+    return replace(EXAMPLE_STATUS, kernel_tables=(snapshot,))
+
+
 @pytest.mark.parametrize(("entries", "words"), [(799, None), (800, "is nearly full"), (1000, "is full")])
 def test_show_warns_and_names_the_sysctl(entries: int, words: str | None) -> None:
-    status = replace(EXAMPLE_STATUS, kernel_tables=(KernelTable(CONNTRACK, entries, 1000),))
+    status = status_with(KernelTable(CONNTRACK, entries, 1000))
     found = [sentence for sentence in summarize(status) if "net.netfilter.nf_conntrack_max" in sentence.text]
     assert [(words in one.text, one.verdict) for one in found] == ([(True, Verdict.WARNING)] if words else [])
 
@@ -35,7 +41,7 @@ def test_doctor_gives_a_notice_with_the_command() -> None:
 
 
 def test_the_metrics_have_entries_and_limit() -> None:
-    status = replace(EXAMPLE_STATUS, kernel_tables=(KernelTable(CONNTRACK, 400, 512),))
+    status = status_with(KernelTable(CONNTRACK, 400, 512))
     lines = render(all_families(status), openmetrics=False).decode().splitlines()
     own = '{table="conntrack",sysctl="net.netfilter.nf_conntrack_max"}'
     assert f"pyvrrp_kernel_table_entries{own} 400" in lines

@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from pyvrrp.core.kernel_tables import CONNTRACK, KernelTable
 from pyvrrp.core.notes import Histogram
 from pyvrrp.core.vrrp.snapshot import (
     DEVICE_FAULTS,
@@ -17,7 +16,7 @@ from pyvrrp.core.vrrp.snapshot import (
 )
 from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.observe.events import Event
-from pyvrrp.observe.status import ConflictSnapshot, Status
+from pyvrrp.observe.status import ConflictSnapshot, Status, TableSnapshot
 from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import (
     ANNOUNCED,
@@ -67,7 +66,7 @@ def complete_text() -> str:
     status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances))
     status = replace(status, other_directors=(replica,))
     status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
-    status = replace(status, kernel_tables=(KernelTable(CONNTRACK, 100, 512),))
+    status = replace(status, kernel_tables=(TableSnapshot("conntrack", 100, 512, "net.netfilter.nf_conntrack_max"),))
     return metrics_text(status, openmetrics=False).decode()
 
 
