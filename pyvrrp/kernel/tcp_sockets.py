@@ -15,7 +15,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel.listeners import NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY
 from pyvrrp.kernel.netlink import Netlink, attribute, attributes
 from pyvrrp.net import Address
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 _SOCK_DESTROY: Final = 21
 _LIST: Final = "list TCP sockets (kernel module tcp_diag)"
@@ -96,7 +96,7 @@ def read_tcp_sockets(addresses: Collection[Address], *, with_closed: bool = Fals
     return found
 
 
-def read_waiting_clients(addresses: Collection[Address]) -> Iterator[tuple[int, Way, SocketId]]:
+def read_waiting_clients(addresses: Collection[Address]) -> Iterator[tuple[int, FourTuple, SocketId]]:
     """Yield the sockets with one of these local addresses whose clients may wait for data. Raises KernelError.
 
     Each begins with its inode, which is usually lower for an older socket. This keeps no list and creates no address
@@ -107,7 +107,11 @@ def read_waiting_clients(addresses: Collection[Address]) -> Iterator[tuple[int, 
         family, _, _, socket_id, inode = _ANSWER.unpack_from(body)
         port, client_port, local, remote = _ID.unpack(socket_id)
         if (address := _unmapped(family, local)) in wanted:
-            yield inode or _NO_INODE, Way(_unmapped(family, remote), address, client_port, port), (family, socket_id)
+            yield (
+                inode or _NO_INODE,
+                FourTuple(_unmapped(family, remote), address, client_port, port),
+                (family, socket_id),
+            )
 
 
 def _filter(addresses: Collection[Address]) -> bytes:

@@ -19,7 +19,6 @@
 | the names of an instance's counters there, in metrics and in SNMP | `counter_names` |
 | **History** | |
 | reading stored events; the last state changes of other directors | `events`, `known_directors` |
-| the causes of an event as sentences | `causes` |
 | who had which VIPs when; drawing that in the terminal | `timeline`, `view_timeline` |
 | **Failovers** | |
 | networks that all directors have lost; scripts that only choose a director | `lost_networks`, `role_scripts` |

@@ -14,8 +14,7 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, sentence_of
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.net import is_address
-from pyvrrp.observe.causes import describe_as_cause
-from pyvrrp.observe.events import Event, public_event, read_event
+from pyvrrp.observe.events import Event, describe_as_cause, public_event, read_event
 from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_changes, read_known_directors, saved_at
 from pyvrrp.observe.others import own_addresses
 from pyvrrp.time_units import MINUTE, SECOND, Micros

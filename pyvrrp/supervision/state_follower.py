@@ -55,8 +55,8 @@ class StateFollower(Part, ABC):
         """The desired state that cleans up after a killed helper. None: it leaves nothing."""
         return None
 
-    def privileges(self, desired: Any) -> frozenset[str]:
-        """The privileges that the helper can get only at its start."""
+    def start_requirements(self, desired: Any) -> frozenset[str]:
+        """Names for what the helper can get only at its start. A new name replaces the helper."""
         return frozenset()
 
     @abstractmethod
@@ -82,12 +82,12 @@ class StateFollower(Part, ABC):
         desired = self.desired(json.loads(snapshot) if snapshot else None)
         if desired is None:
             return
-        privileges = self.privileges(desired)
-        if again or (desired, privileges) != self._sent:
-            self._sent = desired, privileges
+        requirements = self.start_requirements(desired)
+        if again or (desired, requirements) != self._sent:
+            self._sent = desired, requirements
             undo = self.undo(desired)
             before = None if undo is None else to_json_text(undo).encode()
-            task = Task(to_json_text(desired).encode(), before, privileges)
+            task = Task(to_json_text(desired).encode(), before, requirements)
             self._workers.run_helper(self.name, task, self._received)
 
     def _received(self, word: str, text: str) -> None:

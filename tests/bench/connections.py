@@ -12,7 +12,7 @@ import time
 from pathlib import Path
 
 from pyvrrp.kernel.conntrack import Conntrack
-from pyvrrp.wire.connections import Connection, Way
+from pyvrrp.wire.connections import Connection, FourTuple
 from tests.topology.helpers.gateways import GATEWAY, OUTSIDE, SERVER, Gateways, helper
 from tests.topology.helpers.lab import Lab
 from tests.topology.helpers.net import inside
@@ -36,7 +36,14 @@ def connection(number: int) -> Connection:
     client, server, outside = (bytes(map(int, text.split("."))) for text in ("10.0.0.0", SERVER, OUTSIDE))
     client = (int.from_bytes(client) + number).to_bytes(4)
     return Connection(
-        6, 0, 0, Way(client, server, 4000, 443), Way(server, outside, 443, 1024 + number % 60_000), 3, (0, 0), 7
+        6,
+        0,
+        0,
+        FourTuple(client, server, 4000, 443),
+        FourTuple(server, outside, 443, 1024 + number % 60_000),
+        3,
+        (0, 0),
+        7,
     )
 
 

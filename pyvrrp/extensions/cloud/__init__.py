@@ -80,7 +80,7 @@ class CloudProcess(StateFollower):
             self.stop()
         self.status_changed()
 
-    def privileges(self, desired: DesiredInstances) -> frozenset[str]:
+    def start_requirements(self, desired: DesiredInstances) -> frozenset[str]:
         """The token files. The helper reads them before it drops its privileges."""
         return self._files
 

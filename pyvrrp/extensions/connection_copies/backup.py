@@ -23,9 +23,9 @@ from pyvrrp.extensions.connection_copies.moving import (
 )
 from pyvrrp.extensions.connection_copies.templates import Templates
 from pyvrrp.extensions.link.director_link import HANDSHAKE_TIMEOUT_SECONDS, PORT, UNREAD, RefusedError
+from pyvrrp.extensions.link.helper_settings import BindingPool, HelperSettings
 from pyvrrp.extensions.link.link_sockets import connect
 from pyvrrp.extensions.link.messages import Messages
-from pyvrrp.extensions.link.place import BindingPool, DirectorPlace
 from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.conntrack import Conntrack
@@ -59,7 +59,7 @@ class Backup:
 
     def __init__(
         self,
-        place: DirectorPlace,
+        settings: HelperSettings,
         table: Conntrack,
         copies: dict[bytes, bytes],
         tell: SupervisorReports,
@@ -80,7 +80,7 @@ class Backup:
         """The keys of the IPVS copies that wait for their renewal, the next one last."""
         self._refused: set[bytes] = set()
         """The keys of those that the kernel has refused. `_renew` retries."""
-        self._place = place
+        self._settings = settings
         self._table = table
         self._supervisor = tell
         self._messages = messages
@@ -96,11 +96,11 @@ class Backup:
         """Last time when the copies were complete."""
         self._due = 0.0
         """When the copies must be refreshed in the kernel."""
-        self._binder = Binder(place.binding_pools)
+        self._binder = Binder(settings.binding_pools)
         self._held = HeldVips(ipvs_connections.used_marks)
         self._has_released_vip = False
         """Whether IPVS still has its own entries for a VIP that another director has taken over."""
-        self.hold(place.held_addresses)
+        self.hold(settings.held_addresses)
         self._work = start_task(self._run())
 
     def hold(self, vips: tuple[str, ...]) -> None:
@@ -130,9 +130,9 @@ class Backup:
 
     async def _run(self) -> None:
         """Follow the master, whichever it is."""
-        master, peers = self._place.master_address, self._place.peers
+        master, peers = self._settings.master_address, self._settings.peers
         while not self._has_taken_over:
-            candidates = self._place.others if master is None else (master,)
+            candidates = self._settings.others if master is None else (master,)
             for address in candidates:
                 if peers and address not in peers:  # any machine can advertise a higher priority to a unicast peer
                     continue
@@ -168,12 +168,12 @@ class Backup:
                 text += f": {_FIREWALL}"
         self._problem = text
         self._failures += 1
-        if self._failures == _LASTING and self._place.master_address is not None:
-            self._supervisor.event(Level.WARNING, f"not copied from {self._place.master_address}: {text}")
+        if self._failures == _LASTING and self._settings.master_address is not None:
+            self._supervisor.event(Level.WARNING, f"not copied from {self._settings.master_address}: {text}")
 
     def _state(self, directors: tuple[str, ...], remark: str = "") -> ConnectionsSnapshot:
         return ConnectionsSnapshot(
-            instance=self._place.instance,
+            instance=self._settings.instance,
             copied=len(self._copies) - len(self._refused),
             sent=False,
             directors=directors,
@@ -184,15 +184,15 @@ class Backup:
     async def _follow(self, master: str) -> None:
         """Copy the connections of the master until it stops."""
         async with asyncio.timeout(HANDSHAKE_TIMEOUT_SECONDS):
-            link = await connect(self._place, master, self._messages)
+            link = await connect(self._settings, master, self._messages)
         try:
             async with _timeout(HANDSHAKE_TIMEOUT_SECONDS):
-                await link.introduce(self._place.keys, was_master=self.was_master)
+                await link.introduce(self._settings.keys, was_master=self.was_master)
             self.was_master = False
             self._due, self._problem = 0.0, ""
             self._unconfirmed, last_heartbeat = set(self._copies), None
             # Each user of a machine in the network could have connected to become one of the known directors.
-            is_trusted = self._place.master_address is not None or bool(self._place.peers) or link.is_known
+            is_trusted = self._settings.master_address is not None or bool(self._settings.peers) or link.is_known
             while True:
                 async with _timeout(_FRAME_TIMEOUT_SECONDS):
                     kind, found = records(await link.receive())
@@ -249,7 +249,7 @@ class Backup:
 
     def _balance(self, balanced: list[bytes]) -> None:
         """Add copies to IPVS, or let them exist longer. If that is not possible yet, `_renew` retries."""
-        if balanced and self._place.is_balancer:
+        if balanced and self._settings.is_balancer:
             try:
                 self._write(self._held.protect(balanced))
             except KernelError as error:
@@ -265,7 +265,7 @@ class Backup:
 
     def _add(self, found: list[bytes]) -> None:
         """Add copies to the kernel, but none of connections to this machine or its VIPs."""
-        own = OwnAddresses.read(self._place)
+        own = OwnAddresses.read(self._settings)
         balanced = [record for record in filter(is_balanced, found) if not own.stay(ipvs.virtual_address(record))]
         decoded = ((record, decode(record)) for record in found if not is_balanced(record))
         forwarded = {record: connection for record, connection in decoded if not own.end(connection)}

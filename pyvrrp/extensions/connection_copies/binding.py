@@ -24,7 +24,7 @@ from ipaddress import ip_address
 from socket import IPPROTO_TCP, IPPROTO_UDP
 from typing import Final, NamedTuple, TypeAlias
 
-from pyvrrp.extensions.link.place import BindingPool
+from pyvrrp.extensions.link.helper_settings import BindingPool
 from pyvrrp.wire import ipvs_connections as ipvs
 
 _CACHED_SERVICES: Final = 4096

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 
 from pyvrrp.core.lvs.nftables_marks import MarkAllocator
-from pyvrrp.extensions.link.place import BindingPool, PoolServer, PoolVips
+from pyvrrp.extensions.link.helper_settings import BindingPool, PoolServer, PoolVips
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import AddressRange, Protocol, VirtualServer
 

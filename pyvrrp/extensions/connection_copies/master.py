@@ -19,9 +19,9 @@ from pyvrrp.extensions.connection_copies.ipvs_tracker import IpvsTracker
 from pyvrrp.extensions.connection_copies.moving import COPY_TIMEOUT_SECONDS, MAX_CONNECTIONS, STAYS, OwnAddresses
 from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
 from pyvrrp.extensions.link.director_link import HANDSHAKE_TIMEOUT_SECONDS, UNREAD, DirectorLink, RefusedError
+from pyvrrp.extensions.link.helper_settings import HelperSettings
 from pyvrrp.extensions.link.link_sockets import has_lost_device, listen
 from pyvrrp.extensions.link.messages import MAX_DIRECTORS, Messages
-from pyvrrp.extensions.link.place import DirectorPlace
 from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
 from pyvrrp.kernel import conntrack
 from pyvrrp.kernel.ipvs_connections import ConnectionTable
@@ -94,7 +94,7 @@ class Master:
 
     def __init__(
         self,
-        place: DirectorPlace,
+        settings: HelperSettings,
         table: conntrack.Conntrack,
         tell: SupervisorReports,
         messages: Messages | None = None,
@@ -103,10 +103,10 @@ class Master:
     ) -> None:
         """`copies`: until now, another director was MASTER, and this one has copied these records. The caller can
         pass its own `tracker`, and use it again after a reload."""
-        self._owns_tracker = tracker is None and place.is_balancer
+        self._owns_tracker = tracker is None and settings.is_balancer
         self._tracker = create_tracker(SavedSettings(suffix=SYNC)) if self._owns_tracker else tracker
         self._balanced = OpenConnections() if self._tracker is None else self._tracker.connections
-        self._place = place
+        self._settings = settings
         self._table = table
         self._supervisor = tell
         self._messages = messages
@@ -190,7 +190,7 @@ class Master:
                     self._must_renew = False
                     with suppress(KernelError):  # reported later
                         self._renew()
-                listener = listen(self._place)
+                listener = listen(self._settings)
                 server = await asyncio.start_server(self._connected, sock=listener, start_serving=False)
                 try:
                     await server.start_serving()  # the task can be canceled here
@@ -243,7 +243,7 @@ class Master:
     def _report_state(self, problem: str = "") -> None:
         unsent = max((len(feed.backlog) for feed in self._directors.values()), default=0)
         state = ConnectionsSnapshot(
-            instance=self._place.instance,
+            instance=self._settings.instance,
             copied=self._count + max(len(self._balanced) - unsent, 0),
             sent=True,
             directors=tuple(link.peer for link in self._directors),
@@ -282,7 +282,7 @@ class Master:
     async def _poll(self) -> tuple[list[bytes], list[bytes]]:
         """Read the table of the kernel. Returns the records that have ended, and those that are new or have changed."""
         self._pause_at = monotonic() + _SLICE_SECONDS
-        own = OwnAddresses.read(self._place)
+        own = OwnAddresses.read(self._settings)
         has_moved = own != self._own
         if has_moved:
             self._own = own
@@ -410,12 +410,12 @@ class Master:
     async def _serve(self, link: DirectorLink) -> None:
         self._handshakes[link] = None
         try:
-            if self._place.peers and link.peer not in self._place.peers:
+            if self._settings.peers and link.peer not in self._settings.peers:
                 raise RefusedError("it is not in unicast_peer")
             if len(self._handshakes) > _MAX_HANDSHAKES:
                 next(iter(self._handshakes)).abort()
             async with asyncio.timeout(HANDSHAKE_TIMEOUT_SECONDS):
-                await link.admit(self._place.keys)
+                await link.admit(self._settings.keys)
             self._admit(link)
             await link.receive()  # until it closes the connection
             raise RefusedError("it has sent connections, which only a master does")

@@ -8,11 +8,11 @@ from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.extensions.link.place import DirectorPlace
+from pyvrrp.extensions.link.helper_settings import HelperSettings
 from pyvrrp.kernel.containers import Containers
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attribute
 from pyvrrp.kernel.rtnetlink import dump_addresses
-from pyvrrp.wire.connections import Connection, Way
+from pyvrrp.wire.connections import Connection, FourTuple
 
 COPY_TIMEOUT_SECONDS: Final = 300
 """Seconds that a copy remains in a kernel without an update from the master."""
@@ -35,24 +35,24 @@ class OwnAddresses:
     containers: Container[bytes] = field(default=(), compare=False)
 
     @classmethod
-    def read(cls, place: DirectorPlace) -> OwnAddresses:
+    def read(cls, settings: HelperSettings) -> OwnAddresses:
         netlink = Netlink(NETLINK_ROUTE)
         try:
             found = dump_addresses(netlink)
-            internet = place.dhcp_address
+            internet = settings.dhcp_address
             uplink = None if internet is None else netlink.device_index(internet.interface)
         finally:
             netlink.close()
-        virtual = {ip_address(vip).packed for vip in place.virtual_addresses}
+        virtual = {ip_address(vip).packed for vip in settings.virtual_addresses}
         virtual |= {entry.address.packed for entry in found if entry.index == uplink}
-        containers = Containers(place.devices) if place.devices else ()
+        containers = Containers(settings.devices) if settings.devices else ()
         return cls(frozenset(entry.address.packed for entry in found), frozenset(virtual), containers)
 
     def end(self, connection: Connection) -> bool:
         """Whether a program or a container of this machine has the connection, or would have it with a VIP."""
         return self.is_local(connection.there, connection.back)
 
-    def is_local(self, there: Way, back: Way) -> bool:
+    def is_local(self, there: FourTuple, back: FourTuple) -> bool:
         """The same as `end`, for a connection of which only the two directions are decoded."""
         ends = there.source, back.source
         has_own_end = not (self.here.isdisjoint(ends) and self.virtual.isdisjoint(ends))
@@ -62,12 +62,12 @@ class OwnAddresses:
         """Whether NAT passes its packets from a VIP to a container of this machine, as for a published port."""
         return self._passes_to_container(connection.there, connection.back)
 
-    def _passes_to_container(self, there: Way, back: Way) -> bool:
+    def _passes_to_container(self, there: FourTuple, back: FourTuple) -> bool:
         return any(
-            way.destination in self.virtual
+            flow.destination in self.virtual
             and other.destination not in self.virtual
             and other.source in self.containers
-            for way, other in ((there, back), (back, there))
+            for flow, other in ((there, back), (back, there))
         )
 
     def stay(self, address: bytes) -> bool:
@@ -85,5 +85,5 @@ class OwnAddresses:
     def bind(self, connection: Connection) -> bytes | None:
         """The address, packed, without which a forwarded connection cannot continue, and that `stay` is true for."""
         return next(
-            (way.destination for way in (connection.back, connection.there) if self.stay(way.destination)), None
+            (flow.destination for flow in (connection.back, connection.there) if self.stay(flow.destination)), None
         )

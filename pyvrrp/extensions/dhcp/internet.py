@@ -25,8 +25,8 @@ from pyvrrp.extensions.dhcp.core import packets as dhcp
 from pyvrrp.extensions.dhcp.core.client import Client, Grant, Packet, read_grant
 from pyvrrp.extensions.dhcp.core.packets import Lease
 from pyvrrp.extensions.dhcp.uplink import Uplink
+from pyvrrp.extensions.link.helper_settings import HelperSettings
 from pyvrrp.extensions.link.messages import Messages
-from pyvrrp.extensions.link.place import DirectorPlace
 from pyvrrp.extensions.link.supervisor_reports import INTERNET, SupervisorReports
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.expiring_addresses import LIFETIME, ExpiringAddresses
@@ -106,9 +106,9 @@ class Internet:
 
     # ---- Changes of the state of this director.
 
-    def take(self, place: DirectorPlace) -> None:
+    def take(self, settings: HelperSettings) -> None:
         """This director is MASTER."""
-        self._gateway, self._virtual = _interface(place.gateway), place.virtual_addresses
+        self._gateway, self._virtual = _interface(settings.gateway), settings.virtual_addresses
         if self._client is not None:
             return
         self._client = Client(
@@ -124,20 +124,20 @@ class Internet:
         self._uplink.switch_on(_ANY_SEQUENCE)
         self._start(self._ask(self._client))
 
-    async def release(self, place: DirectorPlace | None) -> None:
+    async def release(self, settings: HelperSettings | None) -> None:
         """This director is not MASTER. The lease continues, because the next one uses it. None: the process ends."""
-        if place is not None:
-            self._gateway, self._virtual = _interface(place.gateway), place.virtual_addresses
-        if place is None or self._client is not None:
+        if settings is not None:
+            self._gateway, self._virtual = _interface(settings.gateway), settings.virtual_addresses
+        if settings is None or self._client is not None:
             await self._stop()
             self._client = None
             with suppress(KernelError):
                 self._remove_address()
                 self._uplink.prepare(use=False)
-        if place is None or place.master_address is not None:  # killed processes have left it for nothing
+        if settings is None or settings.master_address is not None:  # killed processes have left it for nothing
             with suppress(KernelError):
                 self._addresses.remove([lease for lease, seconds in self._leased().items() if seconds <= LIFETIME])
-        if place is None:
+        if settings is None:
             with suppress(KernelError):
                 self._set_route_via_master(None)
             return

@@ -31,7 +31,7 @@ from pyvrrp.kernel.route_lookups import Packet, find_route, has_mark_rules
 from pyvrrp.kernel.tcp_sockets import TcpSocket, read_tcp_sockets
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Address
-from pyvrrp.wire.connections import Connection, Way
+from pyvrrp.wire.connections import Connection, FourTuple
 
 if TYPE_CHECKING:
     from pyvrrp.extensions.director_drain.network import Network
@@ -103,7 +103,7 @@ class Tables:
         self._offer = offer
 
     @cached_property
-    def tracked(self) -> list[tuple[Flow, Way, Connection]]:
+    def tracked(self) -> list[tuple[Flow, FourTuple, Connection]]:
         """The connections with NAT, or with a mark that may choose their route. Each has the packets of its server."""
         marks = False
         connections = []

@@ -14,7 +14,7 @@ from pyvrrp.core.drain.routes import MasterRouting
 from pyvrrp.core.drain.rules import Path
 from pyvrrp.core.vrrp.firewall import is_writable_name
 from pyvrrp.data_classes import frozen
-from pyvrrp.extensions.link.place import vrrp_devices
+from pyvrrp.extensions.link.helper_settings import vrrp_devices
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.vmacs import LinuxVmacs

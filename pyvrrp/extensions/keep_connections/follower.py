@@ -16,6 +16,17 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.extensions.connection_copies.binding_pools import binding_pools
 from pyvrrp.extensions.dhcp.watchdog import Watchdog
+from pyvrrp.extensions.link.helper_settings import (
+    BindingPool,
+    HelperSettings,
+    Keys,
+    PoolSettings,
+    has_mixed_families,
+    make_settings,
+    resets_connections,
+    shared_address,
+    vrrp_devices,
+)
 from pyvrrp.extensions.link.messages import (
     ANSWERS,
     DIRECTOR,
@@ -24,17 +35,6 @@ from pyvrrp.extensions.link.messages import (
     STORED_DATA_ANSWERS,
     STORED_DATA_QUESTIONS,
     updated,
-)
-from pyvrrp.extensions.link.place import (
-    BindingPool,
-    DirectorPlace,
-    Keys,
-    PoolSettings,
-    find_place,
-    has_mixed_families,
-    resets_connections,
-    shared_address,
-    vrrp_devices,
 )
 from pyvrrp.extensions.link.supervisor_reports import HEARD, INTERNET, POOL_STATE, RESET_STATE, PoolState
 from pyvrrp.extensions.peers.other_directors import Peer, may_have_released_vips
@@ -287,7 +287,7 @@ class ConnectionsProcess(StateFollower):
             self._messages |= self._pair.configure(config)
         self.status_changed()
 
-    def undo(self, desired: DirectorPlace) -> DirectorPlace | None:
+    def undo(self, desired: HelperSettings) -> HelperSettings | None:
         """A killed process leaves the settings of the interface to the provider, and the sync daemon of IPVS."""
         if desired.dhcp_address is None and not desired.is_balancer:
             return None
@@ -303,7 +303,7 @@ class ConnectionsProcess(StateFollower):
             pools=None,
         )
 
-    def privileges(self, desired: DirectorPlace) -> frozenset[str]:
+    def start_requirements(self, desired: HelperSettings) -> frozenset[str]:
         """These keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
         needs = {
             "dhcp_address": desired.dhcp_address,
@@ -312,7 +312,7 @@ class ConnectionsProcess(StateFollower):
         }
         return frozenset(keyword for keyword, settings in needs.items() if settings is not None)
 
-    def desired(self, status: dict[str, Any] | None) -> DirectorPlace | None:
+    def desired(self, status: dict[str, Any] | None) -> HelperSettings | None:
         if self._instance is None or status is None:
             return None
         own_address = None
@@ -323,8 +323,10 @@ class ConnectionsProcess(StateFollower):
                 self._other_master = other_master(instance)
         self.own_title = f"{own_address} ({self._own_name})" if own_address else self._own_name
         self._messages |= self._pair.describe(self._own_name, status["instances"], own_address)
-        place = find_place(self._instance, self._is_balancer, self._services, status["instances"], self._pair.addresses)
-        self._virtual_addresses = () if place is None else place.virtual_addresses
+        settings = make_settings(
+            self._instance, self._is_balancer, self._services, status["instances"], self._pair.addresses
+        )
+        self._virtual_addresses = () if settings is None else settings.virtual_addresses
         resets = None
         if self._reset_settings is not None:
             drained = () if self._drains is None else self._drains.addresses
@@ -334,13 +336,13 @@ class ConnectionsProcess(StateFollower):
             from pyvrrp.extensions.resets.settings import with_held_vips
 
             pools = with_held_vips(self._pool_settings, status["instances"])
-        return place and replace(
-            place,
+        return settings and replace(
+            settings,
             messages=tuple(self._messages.items()),
             devices=self._devices,
             shares_drains=self.shares_drains,
             has_mixed_families=self._has_mixed_families,
-            binding_pools=() if place.is_master else self._binding_pools,
+            binding_pools=() if settings.is_master else self._binding_pools,
             resets=resets,
             pools=pools,
         )

@@ -17,8 +17,8 @@ from pyvrrp.extensions.connection_copies.backup import Backup
 from pyvrrp.extensions.connection_copies.ipvs_stream import stop_stream
 from pyvrrp.extensions.connection_copies.ipvs_tracker import IpvsTracker
 from pyvrrp.extensions.connection_copies.master import Master, create_tracker
+from pyvrrp.extensions.link.helper_settings import HelperSettings, ResetSettings
 from pyvrrp.extensions.link.messages import Messages
-from pyvrrp.extensions.link.place import DirectorPlace, ResetSettings
 from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
 from pyvrrp.kernel.conntrack import Conntrack
 from pyvrrp.kernel.ipvs_connections import stop_daemon
@@ -41,29 +41,29 @@ async def _main() -> None:
     role: Master | Backup | None = None
     tracker: IpvsTracker | None = None
     messages = Messages(supervisor.heard)
-    present: DirectorPlace | None = None
+    present: HelperSettings | None = None
     saved, sync_sysctls = SavedSettings(suffix=UPLINK), SavedSettings(suffix=SYNC)
     async for frame in frames():
-        place = from_json(DirectorPlace, json.loads(frame), lenient=True)  # an earlier release may have saved it
+        settings = from_json(HelperSettings, json.loads(frame), lenient=True)  # an earlier release may have saved it
         if table is None:
             capabilities = ["CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE"]
             try:
-                if saved.adopt() or place.dhcp_address is not None:
+                if saved.adopt() or settings.dhcp_address is not None:
                     saved.keep_open()
             except KernelError as error:
                 log(Level.ERROR, str(error))
             if (
-                saved.entries or place.dhcp_address is not None
+                saved.entries or settings.dhcp_address is not None
             ):  # now, because the user nobody may be unable to read the files
                 from pyvrrp.extensions.dhcp.internet import Internet
                 from pyvrrp.extensions.dhcp.uplink import restore
-            if place.resets is not None:
+            if settings.resets is not None:
                 from pyvrrp.extensions.resets.runner import ResetRunner
 
                 resets = ResetRunner(supervisor, messages)
-            if place.pools is not None:
+            if settings.pools is not None:
                 from pyvrrp.extensions.resets.pool_runner import PoolRunner
-            if place.dhcp_address is not None or place.resets is not None or place.pools is not None:
+            if settings.dhcp_address is not None or settings.resets is not None or settings.pools is not None:
                 capabilities.append("CAP_NET_RAW")
             with suppress(KernelError):  # the tracker reports it if it needs the file
                 sync_sysctls.keep_open()
@@ -72,47 +72,54 @@ async def _main() -> None:
             table = Conntrack()
             stop_daemon()  # a process that was killed has left it
             stop_stream(sync_sysctls)
-        messages.publish(dict(place.messages))
-        supervisor.instance = place.instance
+        messages.publish(dict(settings.messages))
+        supervisor.instance = settings.instance
         if resets is not None:
-            resets.configure(place.resets)  # before the link closes, so that the next master gets the last list
-        if pools is not None and place.pools is not None and place.is_master:
-            pools.configure(place.pools)
+            resets.configure(settings.resets)  # before the link closes, so that the next master gets the last list
+        if pools is not None and settings.pools is not None and settings.is_master:
+            pools.configure(settings.pools)
         elif pools is not None:
             pools.close()  # before the backup starts the sync daemon that both use
             pools = None
         before = present
         # A change of these fields must not restart the role, which would send all copies again.
         present = replace(
-            place, messages=(), held_addresses=(), binding_pools=(), pools=None, resets=place.resets and ResetSettings()
+            settings,
+            messages=(),
+            held_addresses=(),
+            binding_pools=(),
+            pools=None,
+            resets=settings.resets and ResetSettings(),
         )
-        if isinstance(role, Backup) and not place.is_master:
-            role.hold(place.held_addresses)
-            role.use_pools(place.binding_pools)
+        if isinstance(role, Backup) and not settings.is_master:
+            role.hold(settings.held_addresses)
+            role.use_pools(settings.binding_pools)
         if present == before:
             continue
-        if internet is not None and internet.address != place.dhcp_address:
+        if internet is not None and internet.address != settings.dhcp_address:
             await internet.remove()
             internet = None
         if saved.entries:
-            restore(saved, in_use=None if place.dhcp_address is None else place.dhcp_address.interface)
-        if internet is None and place.dhcp_address is not None:
-            internet = Internet(place.dhcp_address, supervisor, messages, saved)
-        if internet is not None and place.is_master:
-            internet.take(place)  # first, because clients wait for it
-        copies = {} if role is None else await role.stop(taken_over=place.is_master)
-        tracker = _update_tracker(tracker, place, sync_sysctls, copies if isinstance(role, Backup) else None)
-        if internet is not None and not place.is_master:
-            await internet.release(place)  # last, because the firewall forgets the connections of a removed address
-        if not place.is_master:
-            role = Backup(place, table, copies, supervisor, messages, was_master=role is not None and role.was_master)
+            restore(saved, in_use=None if settings.dhcp_address is None else settings.dhcp_address.interface)
+        if internet is None and settings.dhcp_address is not None:
+            internet = Internet(settings.dhcp_address, supervisor, messages, saved)
+        if internet is not None and settings.is_master:
+            internet.take(settings)  # first, because clients wait for it
+        copies = {} if role is None else await role.stop(taken_over=settings.is_master)
+        tracker = _update_tracker(tracker, settings, sync_sysctls, copies if isinstance(role, Backup) else None)
+        if internet is not None and not settings.is_master:
+            await internet.release(settings)  # last, because the firewall forgets the connections of a removed address
+        if not settings.is_master:
+            role = Backup(
+                settings, table, copies, supervisor, messages, was_master=role is not None and role.was_master
+            )
             continue
         if isinstance(role, Backup) and copies:
             supervisor.event(Level.INFO, f"{len(copies):,} continue")
-        role = Master(place, table, supervisor, messages, None if isinstance(role, Master) else copies, tracker)
+        role = Master(settings, table, supervisor, messages, None if isinstance(role, Master) else copies, tracker)
         del copies  # it can be large
-        if pools is None and tracker is not None and place.pools is not None:
-            pools = PoolRunner(supervisor, tracker, place.pools)
+        if pools is None and tracker is not None and settings.pools is not None:
+            pools = PoolRunner(supervisor, tracker, settings.pools)
     if pools is not None:
         pools.close()
     if isinstance(role, Master):
@@ -129,12 +136,12 @@ async def _main() -> None:
 
 
 def _update_tracker(
-    tracker: IpvsTracker | None, place: DirectorPlace, saved: SavedSettings, copies: dict[bytes, bytes] | None
+    tracker: IpvsTracker | None, settings: HelperSettings, saved: SavedSettings, copies: dict[bytes, bytes] | None
 ) -> IpvsTracker | None:
     """A master keeps its tracker across reloads, because a large table cannot be listed again quickly."""
-    if place.is_master and place.is_balancer:
+    if settings.is_master and settings.is_balancer:
         tracker = tracker or create_tracker(saved, copies)
-        tracker.has_mixed_families = place.has_mixed_families
+        tracker.has_mixed_families = settings.has_mixed_families
         return tracker
     if tracker is not None:
         tracker.close()

@@ -3,6 +3,6 @@
 - `link_sockets`: its sockets
 - `director_link`: who may use it, and its frames
 - `messages`: the messages that it carries besides the connections
-- `place`: what the supervisor tells the helper
+- `helper_settings`: what the supervisor tells the helper
 - `supervisor_reports`: what the helper reports
 """

@@ -23,8 +23,8 @@ from hashlib import sha256
 from time import monotonic
 from typing import Final
 
+from pyvrrp.extensions.link.helper_settings import Keys
 from pyvrrp.extensions.link.messages import Messages
-from pyvrrp.extensions.link.place import Keys
 from pyvrrp.wire.connections import Kind, message, read_message
 
 PORT: Final = 3780

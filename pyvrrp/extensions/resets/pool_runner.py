@@ -13,7 +13,7 @@ from typing import Final
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.connection_copies.ipvs_tracker import IpvsTracker
-from pyvrrp.extensions.link.place import PoolSettings
+from pyvrrp.extensions.link.helper_settings import PoolSettings
 from pyvrrp.extensions.link.supervisor_reports import POOL_STATE, PoolState, SupervisorReports
 from pyvrrp.extensions.resets.core.dead_servers import LOOK_INTERVAL, DeadServers
 from pyvrrp.extensions.resets.core.pools import Server, Service, Standing, Table
@@ -32,7 +32,7 @@ from pyvrrp.observe.reset_servers import ResetServer
 from pyvrrp.runtime.helper_process import send, start_task
 from pyvrrp.time_units import MILLISECOND, MINUTE, SECOND, Micros, seconds
 from pyvrrp.wire import ipvs_connections as ipvs
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 _TABLE: Final = Throttle(factor=50, maximum=30.0)
 _LISTING: Final = Throttle(factor=200, minimum=2.0, maximum=60.0)
@@ -70,7 +70,7 @@ class PoolRunner:
         self._refused_at: Micros = 0
         self._broken, self._doubtful = Schedule(), Schedule()
         self._sender = Sender()
-        self._untold: dict[Way, _Cause] = {}
+        self._untold: dict[FourTuple, _Cause] = {}
         self._newly_told: Counter[_Cause] = Counter()
         self._told: list[ResetServer] = []
         self._state: PoolState | None = None
@@ -92,7 +92,7 @@ class PoolRunner:
         self._servers.drained = {ip_address(address).packed for address in settings.drained}
         self._servers.sorry_servers = {Server(ip_address(host).packed, port) for host, port in settings.sorry_servers}
         for schedule in (self._broken, self._doubtful):
-            schedule.keep(lambda way: way.destination in self._devices)
+            schedule.keep(lambda flow: flow.destination in self._devices)
         self._changed.set()
 
     def close(self) -> None:
@@ -152,7 +152,7 @@ class PoolRunner:
             self._doubt(at, list(filter(self._tracker.connections.knows, records)))
 
     def _doubt(self, at: Micros, records: list[bytes]) -> None:
-        self._doubtful.add(at, (way for way in map(_way, records) if way.destination in self._devices))
+        self._doubtful.add(at, (flow for flow in map(_flow, records) if flow.destination in self._devices))
 
     # Dead servers
 
@@ -209,8 +209,8 @@ class PoolRunner:
             self._receiver.add([ipvs.refusing(*ipvs.client_and_vip(record)) for record in causes])
             for record, cause in causes.items():
                 connections.end(record)
-                self._untold[_way(record)] = cause
-            self._broken.add(at + _REFUSAL_TIME, map(_way, causes))
+                self._untold[_flow(record)] = cause
+            self._broken.add(at + _REFUSAL_TIME, map(_flow, causes))
         if _REFUSE in self._problems:  # the next verdict tries again
             self._condemned.clear()
 
@@ -226,7 +226,7 @@ class PoolRunner:
         if tickles := [tickle for tickle in self._broken.take_batch(at) if tickle.connection not in known]:
             errors = self._sender.send(at, tickles, self._devices)
             sent = (tickle.connection for tickle in tickles if tickle.connection not in errors)
-            self._newly_told.update(self._untold.pop(way) for way in sent if way in self._untold)
+            self._newly_told.update(self._untold.pop(flow) for flow in sent if flow in self._untold)
             self._note_errors(_SEND, errors, "reset_broken_connections")
         if not self._condemned and not self._broken.has_untold:
             for (address, reason), count in self._newly_told.items():
@@ -240,7 +240,7 @@ class PoolRunner:
         if tickles := [tickle for tickle in self._doubtful.take_batch(at) if tickle.has_syn]:
             self._note_errors(_PROBE, send_tickles(tickles, self._devices), "this director")
 
-    def _note_errors(self, operation: str, errors: dict[Way, KernelError], subject: str) -> None:
+    def _note_errors(self, operation: str, errors: dict[FourTuple, KernelError], subject: str) -> None:
         """With EADDRNOTAVAIL, the VIP has just moved on."""
         if error := next((error for error in errors.values() if error.errno != errno.EADDRNOTAVAIL), None):
             self._problems.fail(operation, error, subject)
@@ -262,12 +262,12 @@ class _KnownFlows:
     def __init__(self, tracker: IpvsTracker) -> None:
         self._connections = tracker.connections
 
-    def __contains__(self, way: object) -> bool:
-        return isinstance(way, Way) and self._connections.knows(ipvs.refusing(*way))
+    def __contains__(self, flow: object) -> bool:
+        return isinstance(flow, FourTuple) and self._connections.knows(ipvs.refusing(*flow))
 
 
-def _way(record: bytes) -> Way:
-    return Way(*ipvs.client_and_vip(record))
+def _flow(record: bytes) -> FourTuple:
+    return FourTuple(*ipvs.client_and_vip(record))
 
 
 def _read_table() -> Table:

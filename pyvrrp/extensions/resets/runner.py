@@ -12,8 +12,8 @@ from typing import Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.extensions.link.director_link import PORT
+from pyvrrp.extensions.link.helper_settings import ResetSettings
 from pyvrrp.extensions.link.messages import RESET_LISTS, RESET_REPORT, Messages
-from pyvrrp.extensions.link.place import ResetSettings
 from pyvrrp.extensions.link.supervisor_reports import RESET_STATE, SupervisorReports
 from pyvrrp.extensions.resets.core.connection_list import ConnectionList
 from pyvrrp.extensions.resets.core.machine import Resets
@@ -31,7 +31,7 @@ from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.status import ResetsSnapshot, describe_told
 from pyvrrp.runtime.helper_process import send, start_task
 from pyvrrp.time_units import MINUTE, SECOND, Micros, seconds
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 _HEARTBEAT: Final[Micros] = SECOND
 _LISTING: Final = Throttle(factor=30, minimum=1.0, maximum=60.0)
@@ -57,14 +57,14 @@ class ResetRunner:
         """The device of each VIP."""
         self._machine = Resets()
         self._sender = Sender()
-        self._socket_ids: dict[Way, tcp_sockets.SocketId] | None = None
+        self._socket_ids: dict[FourTuple, tcp_sockets.SocketId] | None = None
         """They are read only to close sockets, and are kept until the next survey."""
         self._changed = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._survey_at = self._list_at = self._close_at = 0
         """When the addresses must be read, when the sockets must be listed, and when the next ones may be closed."""
         self._retry_close_at: Micros = 0
-        self._closing: list[Way] = []
+        self._closing: list[FourTuple] = []
         """The sockets that wait for their turn."""
         self._closes_as_master = False
         """Whether the last sockets were closed because of a pause."""
@@ -207,9 +207,9 @@ class ResetRunner:
     def _list_sockets(self, at: Micros) -> None:
         timer = CpuTimer()
         sockets = ConnectionList()
-        for inode, way, _ in tcp_sockets.read_waiting_clients(list(map(ip_address, self._devices))):
-            if PORT not in (way.source_port, way.destination_port):  # the link looks after itself
-                sockets.add(inode, way)
+        for inode, flow, _ in tcp_sockets.read_waiting_clients(list(map(ip_address, self._devices))):
+            if PORT not in (flow.source_port, flow.destination_port):  # the link looks after itself
+                sockets.add(inode, flow)
         parts = self._machine.list_sockets(at, sockets)
         self._messages.publish({RESET_LISTS[number]: text for number, text in parts.items()})
         pause = max(_LISTING.pause(timer.seconds()), sum(map(len, parts.values())) / _LIST_BYTES_PER_SECOND)
@@ -219,11 +219,11 @@ class ResetRunner:
 
     # The resets
 
-    def _close(self, at: Micros, connections: list[Way]) -> None:
+    def _close(self, at: Micros, connections: list[FourTuple]) -> None:
         with self._problems.attempt(_CLOSE):
             if self._socket_ids is None:
                 self._socket_ids = _read_socket_ids(self._devices)
-            tcp_sockets.destroy([self._socket_ids[way] for way in connections if way in self._socket_ids])
+            tcp_sockets.destroy([self._socket_ids[flow] for flow in connections if flow in self._socket_ids])
             self._machine.note_closed(at, connections)
             self._newly_closed += len(connections)
             self._closes_as_master = connections[-1].destination in self._machine.situation.held
@@ -231,10 +231,10 @@ class ResetRunner:
     def _close_local_clients(self) -> None:
         if connections := self._machine.take_local_clients():
             with self._problems.attempt(_CLOSE):
-                addresses = {address for way in connections for address in (way.source, way.destination)}
+                addresses = {address for flow in connections for address in (flow.source, flow.destination)}
                 sockets = _read_socket_ids(addresses)
                 # If the server's end is here too, the client has connected again from the same port.
-                clients = [way.reverse() for way in connections if way not in sockets]
+                clients = [flow.reverse() for flow in connections if flow not in sockets]
                 tcp_sockets.destroy([sockets[client] for client in clients if client in sockets])
 
     def _log_closed(self) -> None:
@@ -248,8 +248,8 @@ class ResetRunner:
         if tickles := self._machine.take_tickles(at):
             errors = self._sender.send(at, tickles, self._devices)
             firsts = [tickle.connection for tickle in tickles if tickle.is_first]
-            self._newly_told += sum(way not in errors for way in firsts)
-            if failed := next((way for way in firsts if way in errors), None):
+            self._newly_told += sum(flow not in errors for flow in firsts)
+            if failed := next((flow for flow in firsts if flow in errors), None):
                 if errors[failed].errno == errno.EADDRNOTAVAIL:  # the VIP may just have moved on
                     self._survey(at)
                 if failed.destination in self._machine.situation.held:
@@ -276,9 +276,9 @@ class ResetRunner:
             send(RESET_STATE, to_json_text(snapshot))
 
 
-def _read_socket_ids(addresses: Iterable[bytes]) -> dict[Way, tcp_sockets.SocketId]:
+def _read_socket_ids(addresses: Iterable[bytes]) -> dict[FourTuple, tcp_sockets.SocketId]:
     sockets = tcp_sockets.read_waiting_clients(list(map(ip_address, addresses)))
-    return {way: socket_id for _, way, socket_id in sockets}
+    return {flow: socket_id for _, flow, socket_id in sockets}
 
 
 def _packed(addresses: Iterable[str]) -> frozenset[bytes]:

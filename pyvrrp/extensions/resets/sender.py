@@ -22,7 +22,7 @@ from pyvrrp.kernel.errors import translated
 from pyvrrp.kernel.rtnetlink import device_index
 from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.time_units import SECOND, Micros
-from pyvrrp.wire.connections import Connection, Way
+from pyvrrp.wire.connections import Connection, FourTuple
 
 _ENTRY_SECONDS: Final = 10
 """How long an entry stays after the last tickle."""
@@ -37,10 +37,10 @@ _BUFFER_BYTES: Final = 16 << 20
 class Sender:
     def __init__(self) -> None:
         self._table = conntrack.Conntrack()
-        self._entries: dict[Way, Micros] = {}
+        self._entries: dict[FourTuple, Micros] = {}
         """The entries that this process has added, and when it sent their last tickle."""
 
-    def send(self, at: Micros, tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dict[Way, KernelError]:
+    def send(self, at: Micros, tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dict[FourTuple, KernelError]:
         """Return the errors of the tickles that were not sent. `devices` has the device of each VIP."""
         self._admit(at, [tickle.connection for tickle in tickles])
         return send_tickles(tickles, devices)
@@ -48,37 +48,37 @@ class Sender:
     def close(self) -> None:
         self._table.close()
 
-    def _admit(self, at: Micros, connections: Sequence[Way]) -> None:
+    def _admit(self, at: Micros, connections: Sequence[FourTuple]) -> None:
         refused = set(range(len(connections)))
         with suppress(KernelError):  # without conntrack, no firewall has a state
             refused = {index for index, _ in self._table.add(list(map(_entry, connections)), _ENTRY_SECONDS)}
-        for index, way in enumerate(connections):
-            if index not in refused or way in self._entries:
-                self._entries[way] = at
+        for index, flow in enumerate(connections):
+            if index not in refused or flow in self._entries:
+                self._entries[flow] = at
 
-    def remove_entries(self, at: Micros | None, in_use: Container[Way]) -> None:
+    def remove_entries(self, at: Micros | None, in_use: Container[FourTuple]) -> None:
         """Remove the entries that are no longer needed; without a time, all of them.
 
         A tickle can extend an entry to days, and no reset ends it if the client is gone. An entry stays if its client
         has connected again from the same port.
         """
-        old = [way for way, sent_at in self._entries.items() if at is None or at - sent_at >= _ENTRY_SECONDS * SECOND]
-        for way in old:
-            del self._entries[way]
+        old = [flow for flow, sent_at in self._entries.items() if at is None or at - sent_at >= _ENTRY_SECONDS * SECOND]
+        for flow in old:
+            del self._entries[flow]
         with suppress(KernelError):
-            self._table.remove([_entry(way) for way in old if way not in in_use])
+            self._table.remove([_entry(flow) for flow in old if flow not in in_use])
 
 
-def _entry(way: Way) -> Connection:
-    return Connection(conntrack.TCP, 0, 0, way, way.reverse(), conntrack.OPEN, (0, 0), 0)
+def _entry(flow: FourTuple) -> Connection:
+    return Connection(conntrack.TCP, 0, 0, flow, flow.reverse(), conntrack.OPEN, (0, 0), 0)
 
 
-def send_tickles(tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dict[Way, KernelError]:
+def send_tickles(tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dict[FourTuple, KernelError]:
     """Like `Sender.send`, but it leaves conntrack alone."""
     by_vip: dict[bytes, list[Tickle]] = {}
     for tickle in tickles:
         by_vip.setdefault(tickle.connection.destination, []).append(tickle)
-    errors: dict[Way, KernelError] = {}
+    errors: dict[FourTuple, KernelError] = {}
     for vip, of_vip in by_vip.items():
         try:
             with _open(vip, devices[vip]) as sock:
@@ -88,15 +88,15 @@ def send_tickles(tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dic
     return errors
 
 
-def send_probes(connections: Sequence[Way], devices: Mapping[bytes, str]) -> None:
+def send_probes(connections: Sequence[FourTuple], devices: Mapping[bytes, str]) -> None:
     """Send each socket of this machine a SYN from the address of its client. Raises KernelError."""
-    for vip in {way.destination for way in connections}:
+    for vip in {flow.destination for flow in connections}:
         with _open(vip, devices[vip]) as sock, translated(f"probe the connections to {ip_address(vip)}"):
             target = sock.getsockname()
             sock.setsockopt(*_TRANSPARENT[len(vip)], 1)
-            for way in connections:
-                if way.destination == vip:
-                    sock.sendmsg([encode_probe(way)], [_source_option(way.source)], 0, (target[0], 0, *target[2:]))
+            for flow in connections:
+                if flow.destination == vip:
+                    sock.sendmsg([encode_probe(flow)], [_source_option(flow.source)], 0, (target[0], 0, *target[2:]))
 
 
 def _source_option(address: bytes) -> tuple[int, int, bytes]:
@@ -132,7 +132,7 @@ def _find_vrf(device: str) -> int:
         return 0 if found is None else devices.vrf_of(found)
 
 
-def _send(sock: socket.socket, tickles: Sequence[Tickle]) -> dict[Way, KernelError]:
+def _send(sock: socket.socket, tickles: Sequence[Tickle]) -> dict[FourTuple, KernelError]:
     errors = {}
     for connection, has_syn, _ in tickles:
         client = socket.inet_ntop(sock.family, connection.source)

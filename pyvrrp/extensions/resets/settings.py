@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pyvrrp.core.drain.ports import balanced_ports
-from pyvrrp.extensions.link.place import PoolSettings, ResetSettings, resets_connections
+from pyvrrp.extensions.link.helper_settings import PoolSettings, ResetSettings, resets_connections
 from pyvrrp.model.vrrp import State
 from pyvrrp.runtime.takeover_time import acts_as_master
 

@@ -19,11 +19,11 @@ from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, Call
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
-from pyvrrp.observe.causes import chain_of_causes
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, FailoverTestSnapshot
 from pyvrrp.observe.events import (
     Event,
+    chain_of_causes,
     is_public,
     last_lines,
     read_event,

@@ -181,8 +181,8 @@ DECODERS = {
         tuple(
             frame
             for way in (
-                connections.Way(bytes(4), SOURCE.packed, 1, 2),
-                connections.Way(bytes(16), SOURCE6.packed, 1, 2),
+                connections.FourTuple(bytes(4), SOURCE.packed, 1, 2),
+                connections.FourTuple(bytes(16), SOURCE6.packed, 1, 2),
             )
             for connection in (connections.Connection(6, 0, 0, way, way, 3, (0, 0), 7),)
             for frame in connections.frames(connections.Kind.PRESENT, [connections.encode(connection), BALANCED] * 2)

@@ -12,7 +12,7 @@ import pytest
 
 from pyvrrp.kernel import conntrack, tcp_sockets
 from pyvrrp.kernel.route_lookups import Packet, find_entries, has_mark_rules, next_hops
-from pyvrrp.wire.connections import Connection, Way
+from pyvrrp.wire.connections import Connection, FourTuple
 from tests.topology.helpers.lab import Lab
 from tests.topology.helpers.net import Host, inside
 
@@ -34,7 +34,7 @@ def test_only_open_connections_with_nat_are_decoded(
     client, vip, server, own = (ip_address(f"{prefix}{number}").packed for number in (50, 100, 21, 1))
 
     def connection(port: int, there: tuple[bytes, bytes], back: tuple[bytes, bytes], **changes: int) -> Connection:
-        ways = Way(*there, port, 80), Way(*back, 80, port)
+        ways = FourTuple(*there, port, 80), FourTuple(*back, 80, port)
         return Connection(conntrack.TCP, 0, 0, *ways, conntrack.OPEN, (0, 0), 0)._replace(**changes)
 
     wanted = [
@@ -77,7 +77,9 @@ def test_an_empty_table_is_not_listed(host: Host, monkeypatch: pytest.MonkeyPatc
 def test_ended_connections_are_not_read(host: Host) -> None:
     client, server = ip_address("192.0.2.50").packed, ip_address("192.0.2.21").packed
     connections = [
-        Connection(protocol, 0, 0, Way(client, server, state, 80), Way(server, client, 80, state), state, (0, 0), 0)
+        Connection(
+            protocol, 0, 0, FourTuple(client, server, state, 80), FourTuple(server, client, 80, state), state, (0, 0), 0
+        )
         for protocol, state in ((socket.IPPROTO_UDP, 0), *((conntrack.TCP, state) for state in range(3, 9)))
     ]
     with closing(conntrack.Conntrack()) as table:
@@ -90,7 +92,16 @@ def test_ended_connections_are_not_read(host: Host) -> None:
 def test_zones_are_decoded_for_each_direction(host: Host, prefix: str) -> None:
     client, server = (ip_address(f"{prefix}{number}").packed for number in (50, 21))
     connections = [
-        Connection(protocol, 5 * use, use, Way(client, server, use, 80), Way(server, client, 80, use), state, (0, 0), 7)
+        Connection(
+            protocol,
+            5 * use,
+            use,
+            FourTuple(client, server, use, 80),
+            FourTuple(server, client, 80, use),
+            state,
+            (0, 0),
+            7,
+        )
         for protocol, state in ((conntrack.TCP, conntrack.OPEN), (socket.IPPROTO_UDP, 0))
         for use in range(4)
     ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import inf
 
 from pyvrrp.kernel.conntrack import name, parse, remaining
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 from tests.unit.kernel.helpers.samples import ESTABLISHED, MARK, STATUS, TIMEOUT, WAYS
 
 CLOSING = ESTABLISHED.replace("0500010003", "0500010007")
@@ -15,7 +15,7 @@ def test_an_established_connection() -> None:
     body = bytes.fromhex(WAYS + STATUS + MARK + TIMEOUT + ESTABLISHED)
     found = parse(body)
     assert found is not None
-    assert found.there == Way(bytes((10, 8, 0, 1)), bytes((203, 0, 113, 9)), 6271, 80)
+    assert found.there == FourTuple(bytes((10, 8, 0, 1)), bytes((203, 0, 113, 9)), 6271, 80)
     assert (found.protocol, found.mark, found.state, remaining(body)) == (6, 7, 3, 432_000 - 2)
 
 

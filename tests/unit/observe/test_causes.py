@@ -6,8 +6,7 @@ import pytest
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import TEST_OVER, Cause, sentence_of
-from pyvrrp.observe.causes import chain_of_causes, describe_as_cause
-from pyvrrp.observe.events import Event
+from pyvrrp.observe.events import Event, chain_of_causes, describe_as_cause
 
 FAILOVER = "an operator ran pyvrrp failover"
 EXIT = "the script ended with exit status 3"

@@ -5,14 +5,25 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.errors import WireError
-from pyvrrp.wire.connections import Connection, Kind, Way, decode, encode, frames, key, message, read_message, records
+from pyvrrp.wire.connections import (
+    Connection,
+    FourTuple,
+    Kind,
+    decode,
+    encode,
+    frames,
+    key,
+    message,
+    read_message,
+    records,
+)
 
 IPV4 = Connection(
     protocol=6,
     zone=0,
     zone_use=0,
-    there=Way(bytes((10, 0, 0, 1)), bytes((192, 0, 2, 1)), 40000, 443),
-    back=Way(bytes((192, 0, 2, 1)), bytes((198, 51, 100, 1)), 443, 40001),
+    there=FourTuple(bytes((10, 0, 0, 1)), bytes((192, 0, 2, 1)), 40000, 443),
+    back=FourTuple(bytes((192, 0, 2, 1)), bytes((198, 51, 100, 1)), 443, 40001),
     state=3,
     tags=(0, 0),
     mark=0xFFFFFFFF,
@@ -21,8 +32,8 @@ IPV6 = Connection(
     protocol=132,
     zone=9,
     zone_use=2,
-    there=Way(bytes(range(16)), bytes(16), 1, 2),
-    back=Way(bytes(16), bytes(range(16)), 2, 1),
+    there=FourTuple(bytes(range(16)), bytes(16), 1, 2),
+    back=FourTuple(bytes(16), bytes(range(16)), 2, 1),
     state=4,
     tags=(1, 0xFFFFFFFE),
     mark=0,

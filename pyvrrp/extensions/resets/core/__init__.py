@@ -4,7 +4,7 @@ Each director lists the TCP connections of its programs to the VIPs, and sends t
 gets a VIP sends each listed client a tickle: a packet with a wrong sequence number. The client answers with the right
 numbers, and the kernel, which does not know the connection, resets it. The old master closes its own ends.
 
-A connection is a `Way`: the addresses and ports of the packets from the client.
+A connection is a `FourTuple`: the addresses and ports of the packets from the client.
 
 - `situation`: what the decisions must know about this director
 - `connection_list`: many connections in little memory

@@ -7,7 +7,7 @@ from struct import Struct
 from typing import Final
 from zlib import crc32
 
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 PARTS: Final = 32
 RECORDS: Final = {4: Struct("!4s4sHH"), 16: Struct("!16s16sHH")}
@@ -28,40 +28,40 @@ class ConnectionList:
     def __len__(self) -> int:
         return self._count
 
-    def __contains__(self, way: object) -> bool:
-        if not isinstance(way, Way):
+    def __contains__(self, flow: object) -> bool:
+        if not isinstance(flow, FourTuple):
             return False
-        record, part = self._place(way)
+        record, part = self._place(flow)
         return record in part
 
-    def __iter__(self) -> Iterator[Way]:
-        return (way for _, way in self.ranked())
+    def __iter__(self) -> Iterator[FourTuple]:
+        return (flow for _, flow in self.ranked())
 
-    def add(self, rank: int, way: Way) -> None:
+    def add(self, rank: int, flow: FourTuple) -> None:
         """An older connection has a lower rank."""
-        record, part = self._place(way)
+        record, part = self._place(flow)
         part += _RANK.pack(rank) + record
-        self.vips.add(way.destination)
+        self.vips.add(flow.destination)
         self._count += 1
 
-    def _place(self, way: Way) -> tuple[bytes, bytearray]:
-        record = RECORDS[len(way.source)].pack(*way)
-        return record, self._parts[len(way.source)][crc32(record) % PARTS]
+    def _place(self, flow: FourTuple) -> tuple[bytes, bytearray]:
+        record = RECORDS[len(flow.source)].pack(*flow)
+        return record, self._parts[len(flow.source)][crc32(record) % PARTS]
 
     def entries(self, number: int, address_length: int) -> list[tuple[int, bytes]]:
         """Return the ranks and records of one IP version in a part."""
         entry = Struct(f"{_RANK.format}{RECORDS[address_length].size}s")
         return list(entry.iter_unpack(self._parts[address_length][number]))
 
-    def ranked(self) -> Iterator[tuple[int, Way]]:
+    def ranked(self) -> Iterator[tuple[int, FourTuple]]:
         for length, layout in RECORDS.items():
             for number in range(PARTS):
                 for rank, record in self.entries(number, length):
-                    yield rank, Way._make(layout.unpack(record))
+                    yield rank, FourTuple._make(layout.unpack(record))
 
-    def filtered(self, is_wanted: Callable[[Way], bool]) -> ConnectionList:
+    def filtered(self, is_wanted: Callable[[FourTuple], bool]) -> ConnectionList:
         result = ConnectionList()
-        for rank, way in self.ranked():
-            if is_wanted(way):
-                result.add(rank, way)
+        for rank, flow in self.ranked():
+            if is_wanted(flow):
+                result.add(rank, flow)
         return result

@@ -13,7 +13,7 @@ from pyvrrp.extensions.resets.core.pauses import Pause, Pauses
 from pyvrrp.extensions.resets.core.schedule import Schedule, Tickle
 from pyvrrp.extensions.resets.core.situation import Situation
 from pyvrrp.time_units import MILLISECOND, MINUTE, Micros
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 SETTLE_TIME: Final[Micros] = 700 * MILLISECOND
 """Nothing is reset until a VIP has stayed here, or stayed away, for this long. Meanwhile, the gratuitous ARP arrives,
@@ -39,7 +39,7 @@ class Resets:
         """Since when this director is the master of each VIP, without a drain."""
         self._settled: frozenset[bytes] = frozenset()
         """The VIPs for which this director sends tickles."""
-        self._local_clients: list[Way] = []
+        self._local_clients: list[FourTuple] = []
         self.settles_at: Micros | None = None
         """When the last change of the situation takes effect; None after that."""
 
@@ -73,7 +73,7 @@ class Resets:
         before, self._settled = self._settled, stable - self.others.contested(at, self._held_since)
         if not before <= self._settled:
             for schedule in (self.schedule, self.probes):
-                schedule.keep(lambda way: way.destination in self._settled)
+                schedule.keep(lambda flow: flow.destination in self._settled)
         self._pauses.follow(situation.held, self.own.open, self.others.directors)
         for pause in self._pauses.take(self._settled, self.others.directors):
             self._recover(at, pause)
@@ -86,10 +86,10 @@ class Resets:
         """Let each connection either work, or end on both sides."""
         if pause.replaced:
             self.own.replaced |= pause.replaced.intersection(self.own.open.ranked())
-        remote = (way for way in self.own.open if way.source not in self.situation.addresses)
-        self.probes.add(at, (way for way in remote if way.destination in pause.vips))
+        remote = (flow for flow in self.own.open if flow.source not in self.situation.addresses)
+        self.probes.add(at, (flow for flow in remote if flow.destination in pause.vips))
 
-    def take_probes(self, at: Micros) -> list[Way]:
+    def take_probes(self, at: Micros) -> list[FourTuple]:
         """Return the next batch. Only a SYN passes a firewall that knows the sequence numbers."""
         batch = self.probes.take_batch(at)
         return [connection for connection, has_syn, _ in batch if has_syn and connection in self.own.open]
@@ -103,26 +103,26 @@ class Resets:
         """Return the next batch."""
         return [tickle for tickle in self.schedule.take_batch(at) if self._needs_tickle(tickle.connection)]
 
-    def _needs_tickle(self, connection: Way) -> bool:
+    def _needs_tickle(self, connection: FourTuple) -> bool:
         if connection in self.own.open:  # the client has connected again from the same port, as those of NFS do
             return False
         if connection.source in self.situation.held:  # the client is on the old master, which closes both ends
             return False
         return not self.situation.is_balanced(connection)
 
-    def broken_sockets(self, at: Micros, *, is_stopping: bool = False) -> list[Way]:
+    def broken_sockets(self, at: Micros, *, is_stopping: bool = False) -> list[FourTuple]:
         """Return the sockets to close. Call `note_closed` afterwards."""
         return self.own.broken(at, 0 if is_stopping else SETTLE_TIME)
 
-    def note_closed(self, at: Micros, connections: Collection[Way]) -> None:
+    def note_closed(self, at: Micros, connections: Collection[FourTuple]) -> None:
         self.own.note_closed(at, connections)
         self._note_local_clients(connections)
 
-    def _note_local_clients(self, broken: Collection[Way]) -> None:
-        local = (way for way in broken if way.source in self.situation.addresses)
-        self._local_clients += [way for way in local if not self.situation.is_balanced(way)]
+    def _note_local_clients(self, broken: Collection[FourTuple]) -> None:
+        local = (flow for flow in broken if flow.source in self.situation.addresses)
+        self._local_clients += [flow for flow in local if not self.situation.is_balanced(flow)]
 
-    def take_local_clients(self) -> list[Way]:
+    def take_local_clients(self) -> list[FourTuple]:
         """Return the broken connections whose client runs on this director. The caller closes the client's socket.
 
         A tickle is not enough: on a new master, an IPv6 socket keeps its route to the old one.

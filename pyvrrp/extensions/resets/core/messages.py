@@ -15,7 +15,7 @@ from typing import Final
 from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS, ConnectionList
 from pyvrrp.time_units import Micros
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 PART_SIZE: Final = 2000
 """The limit of the connections in one part. With IPv6, that is almost the longest message that a master relays."""
@@ -28,20 +28,20 @@ def encode_part(records: Collection[bytes]) -> str:
     return " ".join(b64encode(b"".join(found)).decode() for found in by_version)
 
 
-def decode_part(text: str) -> list[Way]:
+def decode_part(text: str) -> list[FourTuple]:
     """A damaged part has no connections."""
-    connections: list[Way] = []
+    connections: list[FourTuple] = []
     try:
         for record, word in zip(RECORDS.values(), text.split(" "), strict=True):
-            connections += map(Way._make, record.iter_unpack(b64decode(word, validate=True)))
+            connections += map(FourTuple._make, record.iter_unpack(b64decode(word, validate=True)))
     except (ValueError, error):
         return []
     return connections[:PART_SIZE]
 
 
-def decode_parts(texts: Iterable[str], vips: Container[bytes]) -> list[Way]:
+def decode_parts(texts: Iterable[str], vips: Container[bytes]) -> list[FourTuple]:
     """Return the connections to these VIPs."""
-    return [way for text in texts for way in decode_part(text) if way.destination in vips]
+    return [flow for text in texts for flow in decode_part(text) if flow.destination in vips]
 
 
 @frozen(kw_only=True)

@@ -9,7 +9,7 @@ from typing import Final
 from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.resets.core.messages import Report, decode_parts
 from pyvrrp.time_units import MINUTE, SECOND, Micros
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 RECENT: Final[Micros] = 5 * SECOND
 """A director whose last report is older is not connected."""
@@ -34,15 +34,15 @@ class Director:
     """The VIPs for which the list no longer counts."""
     examined: frozenset[bytes] | None = None
     """The VIPs for which `broken` is complete. It is None after a change of the list."""
-    broken: set[Way] = field(default_factory=set)
+    broken: set[FourTuple] = field(default_factory=set)
 
-    def take_broken(self, vips: frozenset[bytes]) -> list[Way]:
+    def take_broken(self, vips: frozenset[bytes]) -> list[FourTuple]:
         """Return the connections to these VIPs, except those that the last call has found too."""
         if vips == self.examined:
             return []
         found = decode_parts(self.parts.values(), vips) if vips else []
         before, self.broken, self.examined = self.broken, set(found), vips
-        return [way for way in found if way not in before]
+        return [flow for flow in found if flow not in before]
 
 
 class OtherLists:
@@ -101,7 +101,7 @@ class OtherLists:
                 if director.report.listed <= director.outdated:
                     del self.directors[peer]
 
-    def take_broken(self, at: Micros, vips: frozenset[bytes]) -> list[Way]:
+    def take_broken(self, at: Micros, vips: frozenset[bytes]) -> list[FourTuple]:
         """Return the listed connections to these VIPs of this master, each once in a takeover."""
         broken = []
         for director in self.directors.values():

@@ -16,7 +16,7 @@ from pyvrrp.extensions.resets.core.connection_list import ConnectionList
 from pyvrrp.extensions.resets.core.messages import decode_parts
 from pyvrrp.extensions.resets.core.others import MAX_DIRECTORS, Director
 from pyvrrp.time_units import MILLISECOND, Micros
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 _REPORT_INTERVAL: Final[Micros] = 500 * MILLISECOND
 """Reports that arrive closer together count as one."""
@@ -43,7 +43,7 @@ class _History:
 class Pause(NamedTuple):
     vips: frozenset[bytes]
     """Each connection to them may have been reset."""
-    replaced: set[tuple[int, Way]]
+    replaced: set[tuple[int, FourTuple]]
     """The sockets from before, with their ranks, whose clients have connected to the other director from the same port.
     Such a client would not answer a probe with a reset."""
 
@@ -76,4 +76,4 @@ class Pauses:
                 vips = frozenset(vip for vip in ended if ended[vip] is contact)
                 accepted = set(decode_parts(director.parts.values(), vips))
                 accepted.difference_update(decode_parts(contact.their_list, vips))
-                yield Pause(vips, {(rank, way) for rank, way in contact.sockets.ranked() if way in accepted})
+                yield Pause(vips, {(rank, flow) for rank, flow in contact.sockets.ranked() if flow in accepted})

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
 from pyvrrp.time_units import MILLISECOND, SECOND, Micros
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 
 class _Attempt(NamedTuple):
@@ -30,25 +30,25 @@ BATCH_INTERVAL: Final[Micros] = 40 * MILLISECOND
 
 
 class Tickle(NamedTuple):
-    connection: Way
+    connection: FourTuple
     has_syn: bool
     is_first: bool
 
 
 class Schedule:
     def __init__(self) -> None:
-        self._queues = [deque[tuple[Micros, Way]]() for _ in _ATTEMPTS]
+        self._queues = [deque[tuple[Micros, FourTuple]]() for _ in _ATTEMPTS]
         """For each attempt, the connections that wait for it, and when they are due."""
-        self._waiting: set[Way] = set()
+        self._waiting: set[FourTuple] = set()
         self._paused_until: Micros = 0
 
-    def add(self, at: Micros, connections: Iterable[Way]) -> None:
-        for way in connections:
-            if way not in self._waiting:
-                self._waiting.add(way)
-                self._queues[0].append((at, way))
+    def add(self, at: Micros, connections: Iterable[FourTuple]) -> None:
+        for flow in connections:
+            if flow not in self._waiting:
+                self._waiting.add(flow)
+                self._queues[0].append((at, flow))
 
-    def keep(self, is_wanted: Callable[[Way], bool]) -> None:
+    def keep(self, is_wanted: Callable[[FourTuple], bool]) -> None:
         self._waiting = set(filter(is_wanted, self._waiting))
         self._queues = [deque(entry for entry in queue if entry[1] in self._waiting) for queue in self._queues]
 
@@ -68,12 +68,12 @@ class Schedule:
             return batch
         for number, queue in enumerate(self._queues):
             while queue and queue[0][0] <= at and len(batch) < BATCH_SIZE:
-                _, way = queue.popleft()
-                batch.append(Tickle(way, _ATTEMPTS[number].has_syn, is_first=number == 0))
+                _, flow = queue.popleft()
+                batch.append(Tickle(flow, _ATTEMPTS[number].has_syn, is_first=number == 0))
                 if number + 1 < len(_ATTEMPTS):
-                    self._queues[number + 1].append((at + _ATTEMPTS[number + 1].delay, way))
+                    self._queues[number + 1].append((at + _ATTEMPTS[number + 1].delay, flow))
                 else:
-                    self._waiting.remove(way)
+                    self._waiting.remove(flow)
         if batch:
             self._paused_until = at + BATCH_INTERVAL
         return batch

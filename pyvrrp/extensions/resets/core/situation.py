@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 _ALL_PORTS: Final = 0
 
@@ -38,11 +38,11 @@ class Situation:
         places = ((each.vips, each.held, each.drained, each.permanent) for each in (self, before))
         return len(set(places)) > 1
 
-    def is_balanced(self, connection: Way) -> bool:
+    def is_balanced(self, connection: FourTuple) -> bool:
         _, vip, _, port = connection
         return (vip, port) in self.balanced_ports or (vip, _ALL_PORTS) in self.balanced_ports
 
-    def survives_takeover(self, connection: Way) -> bool:
+    def survives_takeover(self, connection: FourTuple) -> bool:
         """Whether a connection of a local program may continue, although another director gets its VIP."""
         if connection.destination in self.permanent and (self.balances_marks or connection.source in self.addresses):
             return True

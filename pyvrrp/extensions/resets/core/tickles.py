@@ -6,7 +6,7 @@ from struct import Struct
 from typing import Final
 
 from pyvrrp.wire.checksum import checksum
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 _TCP: Final = 6
 _SYN, _ACK = 0x02, 0x10
@@ -20,12 +20,12 @@ _PSEUDO_HEADER_END: Final = bytes((0, _TCP, 0, _HEADER.size))
 """It has the same sum as the end of the pseudo header of IPv6."""
 
 
-def encode_tickle(connection: Way, *, has_syn: bool) -> bytes:
+def encode_tickle(connection: FourTuple, *, has_syn: bool) -> bytes:
     """Return the segment for the client. `connection` has the addresses and ports of the client's packets."""
     return _encode(connection.reverse(), _ACK | (_SYN if has_syn else 0))
 
 
-def encode_probe(connection: Way) -> bytes:
+def encode_probe(connection: FourTuple) -> bytes:
     """Return a SYN in the name of the client. The server's socket answers with an ACK (RFC 5961, section 4.2).
 
     That ACK has the right numbers. A client ignores it, or resets the socket if it no longer has the connection.
@@ -33,7 +33,7 @@ def encode_probe(connection: Way) -> bytes:
     return _encode(connection, _SYN)
 
 
-def _encode(way: Way, flags: int) -> bytes:
-    fields = way.source_port, way.destination_port, _SEQUENCE, _SEQUENCE, _HEADER.size << 2, flags, _WINDOW
-    pseudo_header = way.source + way.destination + _PSEUDO_HEADER_END
+def _encode(flow: FourTuple, flags: int) -> bytes:
+    fields = flow.source_port, flow.destination_port, _SEQUENCE, _SEQUENCE, _HEADER.size << 2, flags, _WINDOW
+    pseudo_header = flow.source + flow.destination + _PSEUDO_HEADER_END
     return _HEADER.pack(*fields, checksum(pseudo_header + _HEADER.pack(*fields, 0)))

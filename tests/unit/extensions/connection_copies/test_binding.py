@@ -15,7 +15,7 @@ from pyvrrp.config import load
 from pyvrrp.extensions.connection_copies.binding import Binder
 from pyvrrp.extensions.connection_copies.binding_pools import binding_pools
 from pyvrrp.extensions.keep_connections.follower import ConnectionsProcess
-from pyvrrp.extensions.link.place import BindingPool, PoolVips
+from pyvrrp.extensions.link.helper_settings import BindingPool, PoolVips
 from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.observe.codec import from_json, to_json

@@ -15,14 +15,14 @@ from pyvrrp.extensions.connection_copies.feed import Feed
 from pyvrrp.extensions.connection_copies.moving import COPY_TIMEOUT_SECONDS
 from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
 from pyvrrp.extensions.link.director_link import RefusedError
-from pyvrrp.extensions.link.place import has_mixed_families
+from pyvrrp.extensions.link.helper_settings import has_mixed_families
 from pyvrrp.wire import ipvs_connections as ipvs
-from pyvrrp.wire.connections import Connection, Kind, Way, encode, frames, key, records
+from pyvrrp.wire.connections import Connection, FourTuple, Kind, encode, frames, key, records
 from tests.unit.config.helpers.files import source
 from tests.unit.extensions.connection_copies.helpers.simulated_backup import COMPLETE, PARTIAL, Follower
 from tests.unit.extensions.connection_copies.helpers.simulated_ipvs import IPV4, IPV6, mark_template, record, row
 
-WAY = Way(bytes((192, 0, 2, 1)), bytes((192, 0, 2, 2)), 1024, 80)
+WAY = FourTuple(bytes((192, 0, 2, 1)), bytes((192, 0, 2, 2)), 1024, 80)
 TRACKED = encode(Connection(6, 0, 0, WAY, WAY, 3, (0, 0), 0))
 
 

@@ -12,7 +12,7 @@ import pytest
 from pyvrrp.extensions.connection_copies import master
 from pyvrrp.extensions.connection_copies.moving import OwnAddresses
 from pyvrrp.kernel import conntrack
-from pyvrrp.wire.connections import Connection, Way, decode
+from pyvrrp.wire.connections import Connection, FourTuple, decode
 from tests.unit.kernel.helpers.samples import ESTABLISHED, STATUS, TIMEOUT
 
 PORT = 54321
@@ -31,10 +31,10 @@ def own_addresses(version: int = 4) -> OwnAddresses:
 
 def entry(source: str, destination: str, answering: str, version: int = 4) -> bytes:
     """A TCP connection in the kernel's format. If `answering` is not its destination, NAT has changed that."""
-    there = Way(address(source, version), address(destination, version), PORT, 80)
-    back = Way(address(answering, version), there.source, 80, PORT)
+    there = FourTuple(address(source, version), address(destination, version), PORT, 80)
+    back = FourTuple(address(answering, version), there.source, 80, PORT)
     connection = Connection(conntrack.TCP, 0, 0, there, back, conntrack.OPEN, (0, 0), 0)
-    ways = conntrack._identity(connection) + conntrack._way(conntrack._BACK, connection, back)
+    ways = conntrack._identity(connection) + conntrack._flow(conntrack._BACK, connection, back)
     return ways + bytes.fromhex(STATUS + TIMEOUT + ESTABLISHED)
 
 

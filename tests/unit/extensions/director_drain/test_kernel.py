@@ -23,7 +23,7 @@ from pyvrrp.kernel import conntrack, tcp_sockets
 from pyvrrp.kernel import drain_changes as changes
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.kernel.saved_settings import SavedSettings
-from pyvrrp.wire.connections import Connection, Way
+from pyvrrp.wire.connections import Connection, FourTuple
 from tests.unit.kernel.helpers.connection_table import fake_connections
 
 VIP, OWN, PEER, CLIENT = (ip_address(f"192.0.2.{number}") for number in (10, 1, 2, 50))
@@ -48,7 +48,7 @@ def sock(
 
 
 def nat(server: Any, client: Any = CLIENT) -> Connection:
-    there, back = Way(CLIENT.packed, VIP.packed, 40000, 80), Way(server.packed, client.packed, 8080, 40000)
+    there, back = FourTuple(CLIENT.packed, VIP.packed, 40000, 80), FourTuple(server.packed, client.packed, 8080, 40000)
     return Connection(conntrack.TCP, 0, 0, there, back, conntrack.OPEN, (0, 0), 0)
 
 

@@ -28,9 +28,9 @@ from pyvrrp.extensions.dhcp.internet import Internet
 from pyvrrp.extensions.keep_connections.follower import ConnectionsProcess
 from pyvrrp.extensions.link import director_link, link_sockets
 from pyvrrp.extensions.link.director_link import DirectorLink, RefusedError
+from pyvrrp.extensions.link.helper_settings import HelperSettings, Keys, make_settings
 from pyvrrp.extensions.link.link_sockets import connect, listen
 from pyvrrp.extensions.link.messages import Messages
-from pyvrrp.extensions.link.place import DirectorPlace, Keys, find_place
 from pyvrrp.extensions.link.supervisor_reports import HEARD
 from pyvrrp.kernel.conntrack import parse
 from pyvrrp.kernel.errors import kernel_error
@@ -51,7 +51,7 @@ NONE = Keys()
 SIGNED = Keys(values=((1, FIRST),), active=1, required=True)
 PERMISSIVE = Keys(values=((1, FIRST),), active=1)
 FRAME = b"\x03"
-PLACE = DirectorPlace(
+PLACE = HelperSettings(
     instance="lan",
     is_master=True,
     interface="lo",
@@ -275,9 +275,9 @@ def test_a_new_vrrp_worker_that_keeps_the_addresses_changes_nothing() -> None:
     """As a backup, the process would drop the other directors, and later treat its own connections as copies."""
     loaded = load(source("vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"))
 
-    def place(state: str, *, present: bool) -> DirectorPlace | None:
+    def place(state: str, *, present: bool) -> HelperSettings | None:
         found = {**STATE_OF_V, "state": state, "addresses": [{"address": "192.0.2.10/24", "present": present}]}
-        return find_place(loaded.config.vrrp_instances[0], False, (), [found], ())
+        return make_settings(loaded.config.vrrp_instances[0], False, (), [found], ())
 
     assert place("MASTER", present=True) == place("BACKUP", present=True) != place("BACKUP", present=False)
 
@@ -846,9 +846,9 @@ def test_a_master_ends_without_a_traceback(caplog: pytest.LogCaptureFixture) -> 
 
 
 READ_AS_THE_HELPER = """import json, sys
-from pyvrrp.daemon.connections.place import DirectorPlace
+from pyvrrp.daemon.connections.place import HelperSettings
 from pyvrrp.observe.codec import from_json
-print(from_json(DirectorPlace, json.load(sys.stdin), lenient=True).is_balancer)
+print(from_json(HelperSettings, json.load(sys.stdin), lenient=True).is_balancer)
 """
 
 
@@ -860,6 +860,6 @@ def test_the_helper_of_the_last_release_reads_the_saved_cleanup_task(tmp_path: P
     server = "virtual_server 192.0.2.11 80 {\nlb_algo rr\nreal_server 192.0.2.21 80 {\n}\n}\n"
     ConnectionsProcess(workers, Mock(), Mock()).configure(load(source(instance + server)).config)
     saved = workers.run_helper.call_args.args[1].undo
-    assert from_json(DirectorPlace, json.loads(saved), lenient=True).resets is None
+    assert from_json(HelperSettings, json.loads(saved), lenient=True).resets is None
     command = [sys.executable, "-c", READ_AS_THE_HELPER]
     assert subprocess.check_output(command, input=saved, cwd=unpack(LAST_RELEASE, tmp_path / "old")) == b"True\n"

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from pyvrrp.extensions.keep_connections import program
-from pyvrrp.extensions.link.place import PoolSettings, ResetSettings
+from pyvrrp.extensions.link.helper_settings import PoolSettings, ResetSettings
 from pyvrrp.runtime.traits import traits_of
 from pyvrrp.supervision.processes.workers import Workers
 

@@ -9,7 +9,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
-from pyvrrp.extensions.link.place import find_place
+from pyvrrp.extensions.link.helper_settings import make_settings
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.runtime.takeover_time import without_masters
 from tests.unit.observe.helpers.example_status import MASTER
@@ -23,6 +23,6 @@ def test_after_a_crash_of_the_vrrp_worker(state: str, master: str, expected: str
     last = replace(MASTER, state=state, source_address=OWN, master_address=master)
     snapshot, _ = without_masters(to_json_text(VrrpSnapshot(instances=(last,))).encode(), {last.name})
     config = instance(name=last.name, unicast_peer=(ip_address(OWN), ip_address(OTHER)))
-    place = find_place(config, False, (), json.loads(snapshot)["instances"], ())
+    place = make_settings(config, False, (), json.loads(snapshot)["instances"], ())
     assert place is not None
     assert (place.master_address, place.others) == (expected, (OTHER,))

@@ -13,21 +13,21 @@ import pytest
 
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
-from pyvrrp.extensions.link.place import PoolSettings
+from pyvrrp.extensions.link.helper_settings import PoolSettings
 from pyvrrp.extensions.resets import pool_runner
 from pyvrrp.extensions.resets.core.pools import Server, Service
 from pyvrrp.extensions.resets.settings import pool_settings
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire import ipvs_connections as ipvs
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 from tests.unit.config.helpers.files import loaded
 
 VIP, FIRST, OTHER = (ip_address(text).packed for text in ("192.0.2.10", "10.0.0.1", "10.0.0.2"))
 SETTINGS = PoolSettings(devices=(("192.0.2.10", "eth0"),), resets=True)
 
 
-def way(number: int) -> Way:
-    return Way((0xC6120000 + number).to_bytes(4), VIP, 40000, 80)
+def way(number: int) -> FourTuple:
+    return FourTuple((0xC6120000 + number).to_bytes(4), VIP, 40000, 80)
 
 
 def record(number: int, server: bytes = FIRST, protocol: int = 6) -> bytes:
@@ -80,11 +80,11 @@ class Master:
         return [each for call in self.kernel.receiver.add.call_args_list for each in call.args[0]]
 
     @property
-    def told(self) -> list[Way]:
+    def told(self) -> list[FourTuple]:
         return [tickle.connection for call in self.kernel.sender.send.call_args_list for tickle in call.args[1]]
 
     @property
-    def asked(self) -> list[Way]:
+    def asked(self) -> list[FourTuple]:
         tickles = [tickle for call in self.kernel.send_tickles.call_args_list for tickle in call.args[0]]
         assert all(tickle.has_syn for tickle in tickles)
         return [tickle.connection for tickle in tickles]

@@ -22,10 +22,10 @@ from pyvrrp.extensions.resets.settings import SettingsMaker
 from pyvrrp.kernel import tcp_sockets
 from pyvrrp.model.config import Config
 from pyvrrp.time_units import SECOND
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 VIP = ip_address("192.0.2.10").packed
-WAITER = Way(ip_address("10.0.0.1").packed, VIP, 40000, 5432)
+WAITER = FourTuple(ip_address("10.0.0.1").packed, VIP, 40000, 5432)
 LINK = WAITER._replace(destination_port=PORT)
 
 
@@ -134,7 +134,7 @@ def test_the_sockets_are_probed_after_a_pause(kernel: Mock) -> None:
 
 @pytest.mark.parametrize("has_moved", [False, True])
 def test_a_vip_that_cannot_be_used_is_a_problem_unless_it_has_moved(kernel: Mock, has_moved: bool) -> None:
-    def refuse(*_: object) -> dict[Way, KernelError]:
+    def refuse(*_: object) -> dict[FourTuple, KernelError]:
         if has_moved:
             kernel.addresses = []
         return {WAITER: KernelError(errno.EADDRNOTAVAIL, "send packets", KernelFault.OTHER, "no such address")}

@@ -13,22 +13,22 @@ from scapy.layers.inet import IP, TCP
 from scapy.layers.inet6 import IPv6
 
 from pyvrrp.extensions.keep_connections.follower import ConnectionsProcess
+from pyvrrp.extensions.link.helper_settings import PoolSettings, resets_connections
 from pyvrrp.extensions.link.messages import MAX_MESSAGE_LENGTH, RESET_LISTS, RESET_REPORT, Messages
-from pyvrrp.extensions.link.place import PoolSettings, resets_connections
 from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS
 from pyvrrp.extensions.resets.core.messages import PART_SIZE, Report, decode_part, encode_part
 from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.status import ResetsSnapshot
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 from tests.unit.config.helpers.files import loaded
 from tests.unit.observe.helpers.example_status import MASTER
 
 KEY = f"auth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n%s}}"
 
 
-def way(client: str, vip: str) -> Way:
-    return Way(ip_address(client).packed, ip_address(vip).packed, 40000, 443)
+def way(client: str, vip: str) -> FourTuple:
+    return FourTuple(ip_address(client).packed, ip_address(vip).packed, 40000, 443)
 
 
 @pytest.mark.parametrize(

@@ -10,10 +10,10 @@ from pyvrrp.extensions.resets import sender
 from pyvrrp.extensions.resets.core.schedule import Tickle
 from pyvrrp.kernel import conntrack
 from pyvrrp.time_units import SECOND
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 VIP = bytes((192, 0, 2, 10))
-NEW, KNOWN, RETURNED = (Way(bytes((10, 0, 0, 1)), VIP, port, 5432) for port in (40000, 40001, 40002))
+NEW, KNOWN, RETURNED = (FourTuple(bytes((10, 0, 0, 1)), VIP, port, 5432) for port in (40000, 40001, 40002))
 
 
 def test_the_entries_come_before_the_packets_and_only_unused_own_ones_go(monkeypatch: pytest.MonkeyPatch) -> None:

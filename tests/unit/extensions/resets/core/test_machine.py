@@ -15,17 +15,17 @@ from pyvrrp.extensions.resets.core.messages import MAX_CONNECTIONS, Report, deco
 from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, Tickle
 from pyvrrp.extensions.resets.core.situation import Situation
 from pyvrrp.time_units import SECOND
-from pyvrrp.wire.connections import Way
+from pyvrrp.wire.connections import FourTuple
 
 VIP, OTHER_VIP, OWN, CLIENT = (
     ip_address(text).packed for text in ("192.0.2.10", "2001:db8::a", "192.0.2.1", "10.0.0.1")
 )
 ONLY_VIP = frozenset({VIP})
 NOTHING = frozenset[bytes]()
-WAITER = Way(CLIENT, VIP, 40000, 5432)
+WAITER = FourTuple(CLIENT, VIP, 40000, 5432)
 
 
-def listing(connections: Iterable[Way]) -> ConnectionList:
+def listing(connections: Iterable[FourTuple]) -> ConnectionList:
     """The oldest comes first."""
     sockets = ConnectionList()
     for rank, way in enumerate(connections, 1):
@@ -38,18 +38,18 @@ class ResettingDirector:
         self.name = name
         self.machine = Resets()
         self.situation = Situation(vips=frozenset({VIP, OTHER_VIP}), addresses=frozenset({OWN}))
-        self.sockets: dict[Way, None] = {}
+        self.sockets: dict[FourTuple, None] = {}
         self.parts: dict[int, str] = {}
         self.is_running = self.is_connected = True
         self.tickles: list[tuple[int, Tickle]] = []
-        self.closed: list[Way] = []
-        self.probed: list[Way] = []
+        self.closed: list[FourTuple] = []
+        self.probed: list[FourTuple] = []
 
     def set(self, **changes: object) -> None:
         self.situation = replace(self.situation, **changes)
 
     @property
-    def told(self) -> list[Way]:
+    def told(self) -> list[FourTuple]:
         return [tickle.connection for _, tickle in self.tickles if tickle.is_first]
 
     def step(self, at: int, *, lists: bool) -> None:
@@ -145,7 +145,7 @@ def test_an_old_list_does_not_count_if_the_vip_had_a_master(site: ResettingSite)
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(9, []), (11, [WAITER])])
-def test_the_vip_returns_without_another_master(site: ResettingSite, seconds: int, expected: list[Way]) -> None:
+def test_the_vip_returns_without_another_master(site: ResettingSite, seconds: int, expected: list[FourTuple]) -> None:
     site.move(None)
     site.run(seconds)
     site.move(site.a)
@@ -172,7 +172,7 @@ def test_a_connection_that_has_ended_is_not_told(site: ResettingSite) -> None:
 
 def test_only_the_connections_of_the_moved_vip_are_told(site: ResettingSite) -> None:
     site.a.set(held=frozenset({VIP, OTHER_VIP}))
-    site.a.sockets[Way(bytes(15) + b"\1", OTHER_VIP, 40000, 443)] = None
+    site.a.sockets[FourTuple(bytes(15) + b"\1", OTHER_VIP, 40000, 443)] = None
     site.run(1)
     site.a.set(held=frozenset({OTHER_VIP}))
     site.b.set(held=ONLY_VIP)
@@ -220,7 +220,7 @@ def test_a_test_that_does_not_take_the_vip_back(site: ResettingSite, has_power: 
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(9, []), (11, [WAITER])])
-def test_a_split_brain(site: ResettingSite, seconds: int, expected: list[Way]) -> None:
+def test_a_split_brain(site: ResettingSite, seconds: int, expected: list[FourTuple]) -> None:
     site.b.set(held=ONLY_VIP)
     site.run(0.2)
     site.b.is_connected = False  # two masters have no link
@@ -253,7 +253,9 @@ def test_a_backup_that_was_cut_off_tells_again_at_the_real_takeover(site: Resett
         pytest.param({"permanent": ONLY_VIP}, WAITER._replace(source=OWN), id="local client with the VIP on lo"),
     ],
 )
-def test_connections_that_survive_a_takeover(site: ResettingSite, changes: dict[str, object], connection: Way) -> None:
+def test_connections_that_survive_a_takeover(
+    site: ResettingSite, changes: dict[str, object], connection: FourTuple
+) -> None:
     site.a.set(**changes)
     site.a.sockets = {connection: None}
     site.run(1)
@@ -281,7 +283,7 @@ def test_a_client_that_is_back_on_the_same_port_gets_no_more_tickles(site: Reset
 
 
 def test_a_client_that_connects_from_the_vip_gets_no_tickle(site: ResettingSite) -> None:
-    both_ends = [Way(VIP, VIP, 40000, 5432), Way(VIP, VIP, 5432, 40000)]
+    both_ends = [FourTuple(VIP, VIP, 40000, 5432), FourTuple(VIP, VIP, 5432, 40000)]
     site.a.sockets = dict.fromkeys(both_ends)
     site.run(1)
     site.move(site.b)
@@ -325,7 +327,7 @@ def test_a_vip_on_lo_keeps_its_connections_until_another_director_takes_over(sit
     assert site.b.told == site.a.closed == [WAITER]
 
 
-def pause(site: ResettingSite, *accepted: Way) -> None:
+def pause(site: ResettingSite, *accepted: FourTuple) -> None:
     """a stands still, while b is master and accepts these connections. Then b gives way."""
     site.run(3)
     site.a.is_running = False
@@ -401,8 +403,8 @@ def test_a_report_of_release_0_15_is_understood() -> None:
     assert Report.decode(text) == Report(held=ONLY_VIP)
 
 
-def many(count: int) -> list[Way]:
-    return [Way((0x0A000000 + number).to_bytes(4), VIP, 40000, 443) for number in range(count)]
+def many(count: int) -> list[FourTuple]:
+    return [FourTuple((0x0A000000 + number).to_bytes(4), VIP, 40000, 443) for number in range(count)]
 
 
 @pytest.mark.slow

@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.config import load
+from pyvrrp.extensions.link.helper_settings import make_settings
 from pyvrrp.extensions.link.messages import DIRECTOR
-from pyvrrp.extensions.link.place import find_place
 from pyvrrp.extensions.peers.other_directors import may_have_released_vips
 from pyvrrp.extensions.peers.pair import Pair
 from tests.unit.config.helpers.files import source
@@ -32,7 +32,7 @@ def test_a_backup_holds_only_the_vips_of_its_master_instances(web: str, mail: st
     (instance,) = load(source(WEB)).config.vrrp_instances
     mail_vips = [{"address": "192.0.2.11/24"}, {"address": "2001:db8::11/64"}]
     states = [state(state=web, master_address=None), state("mail", state=mail, addresses=mail_vips)]
-    assert find_place(instance, True, (), states, ()).held_addresses == held
+    assert make_settings(instance, True, (), states, ()).held_addresses == held
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""What the process that copies connections must know: the place of this director among the others."""
+"""The settings that the supervisor sends to the helper of `keep_connections`."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ class PoolSettings:
 
 
 @frozen(kw_only=True)
-class DirectorPlace:
+class HelperSettings:
     instance: str
     """The instance with the keyword."""
     is_master: bool
@@ -123,13 +123,13 @@ class DirectorPlace:
     """It is None unless `is_balancer` is true."""
 
 
-def find_place(
+def make_settings(
     instance: VrrpInstance,
     is_balancer: bool,
     services: tuple[str, ...],
     states: list[dict[str, Any]],
     others: tuple[str, ...],
-) -> DirectorPlace | None:
+) -> HelperSettings | None:
     state = next((state for state in states if state["name"] == instance.name), None)
     if state is None:
         return None
@@ -158,7 +158,7 @@ def find_place(
     held_addresses: tuple[str, ...] = ()
     if is_balancer and not is_master:
         held_addresses = _addresses(filter(acts_as_master, states))
-    return DirectorPlace(
+    return HelperSettings(
         instance=instance.name,
         is_master=is_master,
         interface=instance.interface,
