@@ -107,6 +107,7 @@ def test_from_a_running_keepalived_through_the_life_of_its_package_and_back(dire
     assert "keepalived" not in director("pyvrrp doctor --listen 0").replace(CONF, "")
     with director.stays_master():
         director("systemctl enable --now keepalived; systemctl reload keepalived; pyvrrp restart")
+        director("systemctl enable --now pyvrrp && pyvrrp reload")  # as in the guides
 
     director(f"{DPKG} --install /tmp/upgrade.deb")  # a question about the init script would fail
     director("grep 'of the upgrade' /etc/init.d/keepalived.orig")

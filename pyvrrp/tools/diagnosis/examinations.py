@@ -170,9 +170,10 @@ def _programs() -> Programs:
         leads_to_pyvrrp,
     )
 
+    has_name = has_name_keepalived()
     named = {
-        "process": leads_to_pyvrrp(which("keepalived") or ""),
-        "unit": has_name_keepalived(),
+        "process": has_name or leads_to_pyvrrp(which("keepalived") or ""),  # on RHEL, PATH can have the real program
+        "unit": has_name,
         "init": leads_to_pyvrrp(KEEPALIVED_INIT),
     }
     # Only RHEL with chkconfig has both paths, and `pyvrrp install` writes none on RHEL without it.

@@ -84,7 +84,7 @@ def other_names(case: Case) -> Iterator[ConfigProblem]:
                 )
                 effect = "the script cannot look for, stop or restart the daemon"
                 is_check = use.kind in (ScriptKind.TRACK, ScriptKind.CHECK) and not _is_printed(match)
-                is_minor = not (ends or is_check) or _knows_pyvrrp(text)
+                is_minor = not (ends or is_check) or _knows_pyvrrp(text) or _is_untracked(case, use)
                 fix = "pyvrrp install --as-keepalived --yes"
                 yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=is_minor)
     for use, command, match in _commands(case, missing):
@@ -94,6 +94,15 @@ def other_names(case: Case) -> Iterator[ConfigProblem]:
         fix = "use systemctl in the script, such as `systemctl stop pyvrrp`"
         is_minor = not (exists and _has_ending_action(match))
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=is_minor)
+
+
+def _is_untracked(case: Case, use: ScriptUse) -> bool:
+    """Whether it is a vrrp_script that the daemon never runs."""
+    if use.kind is not ScriptKind.TRACK:
+        return False
+    config = case.written or case.config
+    names = {script.name for script in config.vrrp_scripts if script.script.words == use.command.words}
+    return not any(track.name in names for instance in config.vrrp_instances for track in instance.track_script)
 
 
 def _with_called_scripts(case: Case, words: tuple[str, ...]) -> Iterator[tuple[str, str]]:

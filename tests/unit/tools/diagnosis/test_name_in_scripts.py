@@ -8,8 +8,9 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.tools.diagnosis import doctor
+from pyvrrp.tools.diagnosis import doctor, examinations
 from pyvrrp.tools.diagnosis.case import Programs
+from pyvrrp.tools.installation import system_files
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
 
@@ -62,6 +63,21 @@ def test_only_a_check_depends_on_finding_keepalived(script: str) -> None:
 @pytest.mark.parametrize("script", ['logger "run systemctl restart keepalived"', "pkill pyvrrpd || pkill keepalived"])
 def test_a_message_or_a_script_for_both_daemons_stops_no_start(conf: str, script: str) -> None:
     assert severities(conf, script) == [Severity.NOTICE]
+
+
+def test_a_script_counts_only_if_an_instance_or_its_group_tracks_it() -> None:
+    unused = "vrrp_script chk {\nscript /bin/site\n}\n" + web()
+    assert severities(unused, "killall keepalived") == [Severity.NOTICE]
+    (name,) = re.findall(r"vrrp_instance (\S+)", unused)
+    group = f"vrrp_sync_group G {{\ngroup {{\n{name}\n}}\ntrack_script {{\nchk\n}}\n}}\n"
+    assert severities(unused + group, "killall keepalived") == [Severity.WARNING]
+
+
+def test_the_service_gives_the_process_its_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On RHEL, the PATH of sudo has only the real keepalived."""
+    monkeypatch.setattr(system_files, "has_name_keepalived", lambda: True)
+    monkeypatch.setattr(system_files, "leads_to_pyvrrp", lambda path: False)
+    assert "process" not in examinations._programs().unlike_keepalived
 
 
 @pytest.mark.parametrize("page", ["replace-keepalived.md", "databases.md"])
