@@ -10,6 +10,7 @@ from __future__ import annotations
 import os
 import stat
 from codecs import BOM_UTF8
+from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -87,7 +88,7 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
     for change in changes:
         what = "is removed from" if change.weight is None else f"has weight {change.weight} in"
         running.log(Level.INFO, f"pyvrrp server: {change.server} {what} {change.virtual_server}")
-    names = [*dict.fromkeys(change.virtual_server for change in changes)]
+    names = dict.fromkeys(change.virtual_server for change in changes)
     endpoints = {change.server for change in changes}
     virtuals = [virtual for virtual in running.config.virtual_servers if str(virtual.key) in names]
     servers = [real for virtual in virtuals for real in virtual.real_servers if real.endpoint in endpoints]
@@ -124,9 +125,13 @@ def _plan(
     from_files = running.from_files
     file_before = from_files.config.virtual_servers
     file_after = apply_changes(file_before, changes) if is_saved else file_before
-    virtuals, pools = list(config.virtual_servers), list(running.changed_pools)
+    virtuals = list(config.virtual_servers)
+    pools: defaultdict[str, list[PoolChanges]] = defaultdict(list)
+    for pool in running.changed_pools:
+        pools[pool.virtual_server].append(pool)
     for place, own in _by_pool(file_before, changes).items():
-        earlier = next((pool for pool in pools if pool.is_for(file_before[place])), None)
+        namesakes = pools[own[0].virtual_server]
+        earlier = next((pool for pool in namesakes if pool.file == weights_of(file_before[place])), None)
         weights = weights_of(file_after[place])
         wanted = {**(earlier.changes if earlier else {}), **{str(change.server): change.weight for change in own}}
         differences = {server: weight for server, weight in wanted.items() if weight != weights.get(server)}
@@ -134,19 +139,24 @@ def _plan(
             raise ChangeError(f"{own[-1].server} is the last real server of {virtuals[place].key}, which needs one")
         after = changed_pool(file_after[place], differences)
         virtuals[place] = _with_servers(virtuals[place], after, own, adds=adds)
-        pools = [pool for pool in pools if pool is not earlier]
+        if earlier is not None:
+            namesakes.remove(earlier)
         if differences:
-            pools.append(PoolChanges(str(after.key), weights, differences))
+            namesakes.append(PoolChanges(str(after.key), weights, differences))
     if is_saved:
         from_files = replace(from_files, config=replace(from_files.config, virtual_servers=file_after))
-    return _State(tuple(virtuals), from_files, pools)
+    return _State(tuple(virtuals), from_files, [pool for namesakes in pools.values() for pool in namesakes])
 
 
 def _by_pool(virtuals: Sequence[VirtualServer], changes: Sequence[ServerChange]) -> dict[int, list[ServerChange]]:
     """The changes, by the index of their virtual server. Raises ChangeError."""
+    by_name: defaultdict[str, list[int]] = defaultdict(list)
+    for place, virtual in enumerate(virtuals):
+        by_name[str(virtual.key)].append(place)
     found: dict[int, list[ServerChange]] = {}
     for change in changes:
-        found.setdefault(place_of(virtuals, change), []).append(change)
+        places = by_name[change.virtual_server]
+        found.setdefault(places[place_of((virtuals[place] for place in places), change)], []).append(change)
     return found
 
 

@@ -33,10 +33,6 @@ class PoolChanges:
     changes: Mapping[str, int | None]
     """The servers that differ from the file, each with its weight. None: it is removed."""
 
-    def is_for(self, virtual: VirtualServer) -> bool:
-        """Whether this pool of a file has the same name, servers and weights."""
-        return str(virtual.key) == self.virtual_server and weights_of(virtual) == self.file
-
 
 class Followed(NamedTuple):
     config: Config
