@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.core.lvs.virtual_server_status import pool_metrics
 from pyvrrp.exporters.web.prometheus import lvs_families, render
 from pyvrrp.supervision.reload.overrides import apply_drain
 from tests.packaging.helpers.checkout import CONF, run
@@ -27,6 +28,8 @@ def director(
     for server, weight in weights.items():
         values[f'pyvrrp_real_server_weight{{{labels},real_server="{server}"}}'] = weight
         values[f'pyvrrp_real_server_up{{{labels},real_server="{server}"}}'] = int(server != down)
+        if 0 in weights.values():
+            values[f'pyvrrp_real_server_drained{{{labels},real_server="{server}"}}'] = int(weight == 0)
     return [{"series": series, "values": f"{value}x{minutes} stale"} for series, value in values.items()]
 
 
@@ -95,8 +98,8 @@ def test_a_drained_server_may_be_down(weight: int, expected: dict[str, str], tmp
 )
 def test_a_server_that_stays_drained(drained: str, at: str, fires: bool, down: str, tmp_path: Path) -> None:
     series = director("d1", {A: 0, B: 1}, down=down, minutes=800)
-    (weight,) = (one["series"] for one in series if "_weight" in one["series"] and A in one["series"])
-    series.append({"series": weight.replace("_weight", "_drained"), "values": drained})
+    (sample,) = (one for one in series if "_drained" in one["series"] and A in one["series"])
+    sample["values"] = drained
     assert_alerts(tmp_path, series, {A: "RealServerDrainForgotten"} if fires else {}, at=at)
 
 
@@ -109,7 +112,7 @@ def test_only_a_drain_hides_a_server_that_is_down(lines: str, is_drained: bool, 
     config = loaded(f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\n{servers}\n}}\n").config
     balancer = Driver(apply_drain(config, {A: []} if is_drained else {})).balancer
     complete = balancer.snapshot(None)
-    compact = replace(complete, metrics=tuple(pool.metrics(None, {}) for pool in balancer._states.values()))
+    compact = replace(complete, metrics=tuple(pool_metrics(pool, None, {}) for pool in balancer._states.values()))
     for snapshot in (complete, compact):
         series = []
         for line in render(lvs_families(snapshot), openmetrics=False).decode().splitlines():

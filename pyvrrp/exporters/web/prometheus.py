@@ -230,7 +230,7 @@ def _checked(form: bytes, durations: str) -> tuple[bytes, str]:
 
 
 def _pool_metrics(service: VirtualServerSnapshot) -> PoolMetrics:
-    """The metrics from a complete status, which older daemons send."""
+    """The metrics from a complete status."""
     servers = [server for server in service.real_servers if not server.sorry]
     traffic = [server.traffic or Traffic() for server in servers]
     weights = [server.weight for server in servers]
