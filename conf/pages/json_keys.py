@@ -42,7 +42,7 @@ def document() -> str:
     show = [INTRODUCTION, *sections(Status)]
     reload = [RELOAD, *sections(ReloadReport)]
     failover_test = [FAILOVER_TEST, *sections(Report)]
-    return "\n".join([*show, *reload, *failover_test, EVENTS, table(Event), kinds()])
+    return "\n".join([*show, *reload, *failover_test, EVENTS, table(Event, without="is_public"), kinds()])
 
 
 def sections(top: Any) -> list[str]:
@@ -68,11 +68,13 @@ def classes(cls: Any, path: str) -> list[tuple[str, Any]]:
     return found
 
 
-def table(cls: Any) -> str:
+def table(cls: Any, without: str = "") -> str:
     """Return a Markdown table with a row for each field."""
     hints = get_type_hints(cls)
     rows = ["| key | type | meaning |", "|---|---|---|"]
     for field in fields(cls):
+        if field.name == without:
+            continue
         shown = type_name(str(field.type), hints[field.name])
         rows.append(f"| `{field.name}` | {shown} | {meaning(cls, field.name).replace('|', chr(92) + '|')} |")
         if is_instant(str(field.type)):

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.cli.events import to_document
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.events import find_events, last_events, merged_events
@@ -70,3 +71,9 @@ def test_what_operators_have_set_is_in_effect(directory):
     with_overrides(Config(), overrides.values, lambda level, text: log.append(text))
     assert (overrides.problem, log) == (None, [])
     assert overrides.values == json.loads((directory / "overrides.json").read_text()) != {}
+
+
+@pytest.mark.parametrize("directory", DIRECTORIES, ids=lambda path: path.parts[-3])
+def test_stored_events_print_with_the_same_keys(directory):
+    keys = {"time", "at", "kind", "subject", "text", "causes", "state", "names", "times", "since", "since_time"}
+    assert {key for event in last_events(str(directory), 100) for key in to_document(event)} == keys
