@@ -59,5 +59,5 @@ def test_balanced_connections_continue(tmp_path: Path, keyword: str) -> None:
             bed.until(lambda: not is_established(client), what="the other client is reset")
             # This kernel cannot close sockets, so all that d1 would close are still in its list.
             assert bed.daemons["d1"].show()["resets"]["listed"] <= 1
-            bed.until(lambda: "told 1 client that" in bed.daemons["d2"].log(), what="d2 has told only that one")
+            bed.until(lambda: "for 1 broken connection" in bed.daemons["d2"].log(), what="d2 has told only that one")
         assert [connection.ask() for connection in balanced] == servers, bed.describe()

@@ -28,7 +28,8 @@ from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import to_json_text
-from pyvrrp.observe.status import ResetsSnapshot, describe_told
+from pyvrrp.observe.reset_servers import describe_told
+from pyvrrp.observe.status import ResetsSnapshot
 from pyvrrp.runtime.helper_process import send, start_task
 from pyvrrp.time_units import MINUTE, SECOND, Micros, seconds
 from pyvrrp.wire.connections import FourTuple

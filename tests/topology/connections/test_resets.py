@@ -37,7 +37,7 @@ def test_a_power_loss_with_nat_and_strict_firewalls(site: WaitingSite, lab: Lab)
     assert "40 listed for the next master" in site.command("d1", "show", "web")
     site.network.power_off("d1")
     site.until_reset(*waiters)
-    told = "told 40 clients that their connections are broken"
+    told = "sent tickle ACKs for 40 broken connections"
     lab.until(lambda: told in site.command("d2", "show"), what="show has the number")
     lab.until(lambda: told in str(events(lab.daemons["d2"])), what="the events have the number")
 
@@ -109,7 +109,7 @@ def test_the_link_has_another_master_than_the_vip(site: WaitingSite, lab: Lab) -
     site.until_listed("d2", 1)
     site.network.power_off("d2")
     site.until_reset(breaks)
-    lab.until_logged("d3", "told 1 client that its connection is broken")
+    lab.until_logged("d3", "sent tickle ACKs for 1 broken connection")
     assert stays.works()
 
 

@@ -50,7 +50,7 @@ def site(lab: Lab, request: pytest.FixtureRequest) -> Iterator[WaitingSite]:
 def assert_unharmed(site: WaitingSite, waiters: list[Waiter], quiet_seconds: float = SETTLED) -> None:
     site.stay_open(*waiters, seconds=quiet_seconds)
     assert [waiter.works() for waiter in waiters] == [True] * len(waiters)
-    assert [name for name, daemon in site.lab.daemons.items() if "connections: told" in daemon.log()] == []
+    assert [name for name, daemon in site.lab.daemons.items() if "sent tickle ACKs" in daemon.log()] == []
 
 
 def test_a_reload_a_restart_and_a_crash_of_the_helper(site: WaitingSite, lab: Lab) -> None:
@@ -175,7 +175,7 @@ def test_a_connection_that_nat_forwards(site: WaitingSite, lab: Lab) -> None:
     site.command("d1", "failover")
     if site.keyword:
         site.until_reset(local)
-        lab.until_logged("d2", "told 1 client that")
+        lab.until_logged("d2", "for 1 broken connection")
     site.stay_open(forwarded, seconds=SETTLED)
     assert forwarded.works()
     assert is_established(local.client) == (not site.keyword)

@@ -19,6 +19,7 @@ from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS
 from pyvrrp.extensions.resets.core.messages import PART_SIZE, Report, decode_part, encode_part
 from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
 from pyvrrp.observe.codec import to_json
+from pyvrrp.observe.reset_servers import ResetServer
 from pyvrrp.observe.status import ResetsSnapshot
 from pyvrrp.wire.connections import FourTuple
 from tests.unit.config.helpers.files import loaded
@@ -90,6 +91,18 @@ def test_a_tickle_is_what_scapy_builds(layer: type, client: str, vip: str, has_s
 def test_a_probe_is_what_scapy_builds(layer: type, client: str, vip: str) -> None:
     packet = layer(src=client, dst=vip) / TCP(sport=40000, dport=443, seq=1, ack=1, flags="S", window=1024)
     assert encode_probe(way(client, vip)) == bytes(packet)[-20:]
+
+
+def test_show_has_the_newest_resets_and_claims_only_what_was_sent() -> None:
+    server = ResetServer(address="10.0.0.1:80", reason="it has left the pool", connections=1200, at=20)
+    snapshot = ResetsSnapshot(instance="web", told=1, told_at=10, is_recent=True, real_servers=(server,))
+    assert snapshot.view.news == (
+        "This director sent tickle ACKs for 1,200 broken connections of the real server 10.0.0.1:80,"
+        " because it has left the pool"
+    )
+    later = replace(snapshot, told_at=30).view
+    assert later.news == "After the takeover, this director sent tickle ACKs for 1 broken connection"
+    assert server.text in later.text
 
 
 def test_show_warns_beyond_the_limit() -> None:
