@@ -22,7 +22,6 @@ from pyvrrp.net import OWNER_PRIORITY
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import (
     Failures,
-    GroupMember,
     Successor,
     candidates,
     closed_port_failures,
@@ -357,12 +356,7 @@ def _about_trackers(instance: InstanceSnapshot, text: str, style: Style, *, can_
 def _split_groups(status: Status) -> dict[str | None, str | None]:
     """The sync groups whose master is heard by only some of the members, and the address of this master."""
     backups = {instance.name: instance for instance in status.instances if instance.state == "BACKUP"}
-    members = (
-        GroupMember(backup.name, backup.sync_group, backup.since, backup.last_advert, backup.master_advert_int)
-        for backup in backups.values()
-        if backup.sync_group
-    )
-    hearing = (backups[name] for name in isolated_members(members).values())
+    hearing = (backups[name] for name in isolated_members(status.instances).values())
     return {backup.sync_group: backup.master_address for backup in hearing if has_master(backup, status.taken)}
 
 

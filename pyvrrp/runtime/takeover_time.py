@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pyvrrp.core.notes import Kind, Note
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
@@ -30,12 +30,6 @@ def takeover_time(instance: VrrpInstance, silent_since: Micros) -> Micros:
 def undecided(instance: InstanceSnapshot) -> bool:
     """Whether a restarted worker continues a master of the old one, but has not sent an advertisement for it yet."""
     return instance.acts_as_master and not instance.is_master
-
-
-def acts_as_master(instance: Mapping[str, Any]) -> bool:
-    """`InstanceSnapshot.acts_as_master` for an instance as JSON."""
-    has_addresses = any(address.get("present") for address in instance["addresses"])
-    return instance["state"] == State.MASTER.name or bool(instance.get("resuming")) or has_addresses
 
 
 def without_expired(snapshot: VrrpSnapshot, takeover_times: Mapping[str, Micros], now: Micros) -> VrrpSnapshot:

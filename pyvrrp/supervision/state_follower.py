@@ -19,6 +19,7 @@ from pyvrrp.runtime.messages import Task
 from pyvrrp.supervision.part import Part
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
     from pyvrrp.runtime.log import Log
     from pyvrrp.supervision.events.history import History
     from pyvrrp.supervision.processes.workers import Workers
@@ -48,8 +49,8 @@ class StateFollower(Part, ABC):
         self._asking: asyncio.Task[None] | None = None
 
     @abstractmethod
-    def desired(self, status: dict[str, Any] | None) -> object:
-        """The desired state of the helper for this status of VRRP, as a dataclass. None: no change."""
+    def desired(self, vrrp: VrrpSnapshot | None) -> object:
+        """The desired state of the helper for this snapshot, as a dataclass. None: no change."""
 
     def undo(self, desired: Any) -> object:
         """The desired state that cleans up after a killed helper. None: it leaves nothing."""
@@ -65,7 +66,7 @@ class StateFollower(Part, ABC):
 
     def status_changed(self) -> None:
         """Send the helper its desired state, if that has changed."""
-        self._send_task(self._workers.snapshot("vrrp"))
+        self._send_task()
 
     def stop(self) -> None:
         """Stop the helper until it is needed again. It cleans up first."""
@@ -78,8 +79,8 @@ class StateFollower(Part, ABC):
         after = ((Kind.STATE, owner),)
         self._history.add([Note(kind=self.kind, subject=owner, text=text, why=why, after=after, names=tuple(names))])
 
-    def _send_task(self, snapshot: bytes | None, *, again: bool = False) -> None:
-        desired = self.desired(json.loads(snapshot) if snapshot else None)
+    def _send_task(self, *, again: bool = False) -> None:
+        desired = self.desired(self._workers.vrrp_snapshot())
         if desired is None:
             return
         requirements = self.start_requirements(desired)
@@ -101,9 +102,8 @@ class StateFollower(Part, ABC):
     async def _answer(self, *, again: bool) -> None:
         """The snapshot of the last change of state does not know the present master."""
         try:
-            snapshot = await self._workers.read_snapshot("vrrp")
-            if snapshot is not None:
-                self._send_task(snapshot, again=again)
+            if await self._workers.read_snapshot("vrrp") is not None:
+                self._send_task(again=again)
         finally:
             self._asking = None
 

@@ -16,7 +16,6 @@ from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Authentication, AuthType
 from pyvrrp.net import VRRP_GROUP6
-from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.summary import summarize
 from pyvrrp.wire.vrrp import AdvertV3, encode_v3
 from tests.conformance.helpers.gateway import THEIRS, silenced_gateway
@@ -52,7 +51,7 @@ def first_lines(d: SimulatedDirector) -> list[str]:
 
 
 def listed_director(d: SimulatedDirector) -> str | None:
-    return other_master(to_json(d.view()))
+    return other_master(d.view())
 
 
 @pytest.mark.parametrize("kind", DIFFERENCES)

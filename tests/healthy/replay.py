@@ -17,6 +17,7 @@ from typing import Any
 from unittest.mock import Mock, patch
 
 from pyvrrp.config import load
+from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.extensions.peers.pair import Pair
@@ -160,7 +161,8 @@ class _Link:
             pair.listeners[topic](ADDRESSES[other], text)
         self._outboxes[other].clear()
         # The state is old, whenever this machine has booted.
-        instances = [each | {"since": -(10**9)} for each in self._current.facts["status"]["vrrp"]["instances"]]
+        vrrp = from_json(VrrpSnapshot, self._current.facts["status"]["vrrp"], lenient=True)
+        instances = [replace(each, since=-(10**9)) for each in vrrp.instances]
         self._outboxes[name] |= pair.describe(name, instances, ADDRESSES[name])
         pair.connected([ADDRESSES[other]], is_master=name == MASTER)
         while tasks := asyncio.all_tasks() - {asyncio.current_task()}:

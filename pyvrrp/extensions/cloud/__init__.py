@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.data_classes import frozen
@@ -19,6 +19,7 @@ from pyvrrp.supervision.state_follower import StateFollower
 from pyvrrp.time_units import Instant
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.runtime.log import Log
@@ -84,15 +85,13 @@ class CloudProcess(StateFollower):
         """The token files. The helper reads them before it drops its privileges."""
         return self._files
 
-    def desired(self, status: dict[str, Any] | None) -> DesiredInstances | None:
-        instances = self._desired_instances(
-            {instance["name"]: instance for instance in status["instances"]} if status else {}
-        )
+    def desired(self, vrrp: VrrpSnapshot | None) -> DesiredInstances | None:
+        instances = self._desired_instances({instance.name: instance for instance in vrrp.instances} if vrrp else {})
         return DesiredInstances(instances=instances) if instances else None
 
-    def _desired_instances(self, states: dict[str, dict[str, Any]]) -> tuple[DesiredInstance, ...]:
+    def _desired_instances(self, states: dict[str, InstanceSnapshot]) -> tuple[DesiredInstance, ...]:
         return tuple(
-            _desired_instance(instance, instance.cloud, states.get(instance.name, {}))
+            _desired_instance(instance, instance.cloud, states.get(instance.name))
             for instance in self._config.vrrp_instances
             if instance.cloud is not None
         )
@@ -106,15 +105,14 @@ class CloudProcess(StateFollower):
             self.happened(Level.ERROR, snapshot.instance, text, snapshot.reason)
 
 
-def _desired_instance(instance: VrrpInstance, cloud: Cloud, status: dict[str, Any]) -> DesiredInstance:
-    master = status.get("state") == "MASTER"
+def _desired_instance(instance: VrrpInstance, cloud: Cloud, state: InstanceSnapshot | None) -> DesiredInstance:
     return DesiredInstance(
         name=instance.name,
         cloud=cloud,
         addresses=tuple((str(address), device) for address, device in instance.cloud_addresses),
-        master=master,
-        since=status.get("since", 0),
-        heard=status["stats"]["advert_rcvd"] if master else 0,
+        master=state is not None and state.is_master,
+        since=0 if state is None else state.since,
+        heard=state.stats.advert_rcvd if state is not None and state.is_master else 0,
     )
 
 

@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import Membership
@@ -47,6 +47,7 @@ from pyvrrp.supervision.state_follower import StateFollower
 from pyvrrp.time_units import MINUTE, SECOND, Instant, Micros
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
     from pyvrrp.extensions.director_drain.deprecation import Deprecate
     from pyvrrp.extensions.director_drain.drains import Drains
     from pyvrrp.extensions.local_services.port_questions import Questions
@@ -312,30 +313,30 @@ class ConnectionsProcess(StateFollower):
         }
         return frozenset(keyword for keyword, settings in needs.items() if settings is not None)
 
-    def desired(self, status: dict[str, Any] | None) -> HelperSettings | None:
-        if self._instance is None or status is None:
+    def desired(self, vrrp: VrrpSnapshot | None) -> HelperSettings | None:
+        if self._instance is None or vrrp is None:
             return None
         own_address = None
-        for instance in status["instances"]:
-            if instance["name"] == self._instance.name:
-                own_address = instance.get("source_address")
-                self._is_master = instance["state"] == "MASTER"
+        for instance in vrrp.instances:
+            if instance.name == self._instance.name:
+                own_address = instance.source_address
+                self._is_master = instance.is_master
                 self._other_master = other_master(instance)
         self.own_title = f"{own_address} ({self._own_name})" if own_address else self._own_name
-        self._messages |= self._pair.describe(self._own_name, status["instances"], own_address)
+        self._messages |= self._pair.describe(self._own_name, vrrp.instances, own_address)
         settings = make_settings(
-            self._instance, self._is_balancer, self._services, status["instances"], self._pair.addresses
+            self._instance, self._is_balancer, self._services, vrrp.instances, self._pair.addresses
         )
         self._virtual_addresses = () if settings is None else settings.virtual_addresses
         resets = None
         if self._reset_settings is not None:
             drained = () if self._drains is None else self._drains.addresses
-            resets = self._reset_settings.make(status["instances"], drained, is_testing=self._is_testing())
+            resets = self._reset_settings.make(vrrp.instances, drained, is_testing=self._is_testing())
         pools = None
         if self._pool_settings is not None:
             from pyvrrp.extensions.resets.settings import with_held_vips
 
-            pools = with_held_vips(self._pool_settings, status["instances"])
+            pools = with_held_vips(self._pool_settings, vrrp.instances)
         return settings and replace(
             settings,
             messages=tuple(self._messages.items()),
@@ -436,12 +437,12 @@ class ConnectionsProcess(StateFollower):
             self.listeners[topic](peer, content)
 
 
-def other_master(state: dict[str, Any]) -> str | None:
+def other_master(state: InstanceSnapshot) -> str | None:
     """The other director that is master of an instance. A sender without any of our VIPs does not count."""
-    if state["state"] == "MASTER":
-        is_ours = state.get("second_master_membership") in (None, Membership.OURS)
-        return state.get("second_master_address") if is_ours else None
-    lacking = state.get("master_lacks")
-    if lacking and len(lacking) == sum(address["advertised"] for address in state["addresses"]):
+    if state.is_master:
+        is_ours = state.second_master_membership in (None, Membership.OURS)
+        return state.second_master_address if is_ours else None
+    lacking = state.master_lacks
+    if lacking and len(lacking) == sum(address.advertised for address in state.addresses):
         return None
-    return state.get("master_address")
+    return state.master_address

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, NamedTuple
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import family
-from pyvrrp.runtime.takeover_time import acts_as_master
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
 
@@ -127,16 +127,16 @@ def make_settings(
     instance: VrrpInstance,
     is_balancer: bool,
     services: tuple[str, ...],
-    states: list[dict[str, Any]],
+    states: Sequence[InstanceSnapshot],
     others: tuple[str, ...],
 ) -> HelperSettings | None:
-    state = next((state for state in states if state["name"] == instance.name), None)
+    state = next((state for state in states if state.name == instance.name), None)
     if state is None:
         return None
     # After a crash, the new VRRP worker is BACKUP for a moment, but keeps the addresses.
-    is_master = acts_as_master(state)
+    is_master = state.acts_as_master
     hmac, peers = instance.auth_hmac, tuple(map(str, instance.unicast_peer))
-    own_address = state.get("source_address")
+    own_address = state.source_address
     if is_master:
         own_address = "::" if ":" in (own_address or "") else "0.0.0.0"
     elif not instance.unicast_peer:
@@ -154,17 +154,17 @@ def make_settings(
     inside = [vip.interface for vip in virtual if vip.dev == instance.interface]
     others = peers or (*others, *(str(vip.ip) for vip in inside[:1]))
     # `unicast_peer` often lists all directors, so that they can share one file.
-    others = tuple(address for address in others if address != state.get("source_address"))
+    others = tuple(address for address in others if address != state.source_address)
     held_addresses: tuple[str, ...] = ()
     if is_balancer and not is_master:
-        held_addresses = _addresses(filter(acts_as_master, states))
+        held_addresses = _addresses(other for other in states if other.acts_as_master)
     return HelperSettings(
         instance=instance.name,
         is_master=is_master,
         interface=instance.interface,
         own_address=own_address,
-        master_address=None if is_master else state["master_address"],
-        others=others if state["state"] == "FAULT" else (),
+        master_address=None if is_master else state.master_address,
+        others=others if state.state == "FAULT" else (),
         peers=peers,
         keys=keys,
         is_balancer=is_balancer,
@@ -175,12 +175,9 @@ def make_settings(
     )
 
 
-def _addresses(states: Iterable[dict[str, Any]]) -> tuple[str, ...]:
+def _addresses(states: Iterable[InstanceSnapshot]) -> tuple[str, ...]:
     """Return the VIPs of these instances, without their prefix lengths."""
-    vips: list[str] = []
-    for state in states:
-        vips += [address["address"].partition("/")[0] for address in state["addresses"]]
-    return tuple(vips)
+    return tuple(vip.ip for state in states for vip in state.addresses)
 
 
 def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:

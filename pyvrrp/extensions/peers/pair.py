@@ -52,6 +52,7 @@ from pyvrrp.runtime.files import write_file
 from pyvrrp.time_units import SECOND, Micros
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.model.config import Config
     from pyvrrp.runtime.log import Log
     from pyvrrp.supervision.events.history import History
@@ -175,8 +176,8 @@ class Pair:
         self._due.add(self._save)
         self._begin()
 
-    def describe(self, name: str, instances: Sequence[Mapping[str, Any]], address: str | None = None) -> dict[str, str]:
-        """New messages about this director, with its name and its own address. `instances`: as JSON."""
+    def describe(self, name: str, instances: Sequence[InstanceSnapshot], address: str | None = None) -> dict[str, str]:
+        """New messages about this director, with its name and its own address."""
         failed = {own.name: _failed(own) for own in self._own.instances.values() if own.failed_trackers}
         texts = self._own.describe_instances(instances, epoch())
         if texts:
@@ -446,10 +447,10 @@ class Pair:
             self._history.add([Note(kind=Kind.TAKEOVER, subject=name, text=text, names=tuple(others[:_MAX_NAMES]))])
 
 
-def _has_released_vips(instance: Mapping[str, Any]) -> bool:
-    """Whether an instance, given as JSON, has left the MASTER state since the daemon's start."""
-    finished_terms: int = instance.get("stats", {}).get("become_master", 0)
-    if instance["state"] == "MASTER":
+def _has_released_vips(instance: InstanceSnapshot) -> bool:
+    """Whether an instance has left the MASTER state since the daemon's start."""
+    finished_terms = instance.stats.become_master
+    if instance.is_master:
         finished_terms -= 1  # the counter includes the present term
     return finished_terms > 0
 

@@ -10,7 +10,7 @@ import zlib
 from base64 import b64decode, b64encode
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 from zlib import crc32
 
 from pyvrrp.config.agreement import Settings, settings_of_instance, settings_of_server
@@ -29,8 +29,8 @@ from pyvrrp.extensions.peers.gateway_watch import OwnForwarding
 from pyvrrp.extensions.peers.lost_pools import InstancePools, instance_pools
 from pyvrrp.extensions.peers.unusable_pools import Pool, configured_pools
 from pyvrrp.model.config import Config
-from pyvrrp.observe.codec import from_json, to_json
-from pyvrrp.observe.others import GroupMember, MissingForwarding, OtherInstance, OtherUnit, isolated_members, obstacle
+from pyvrrp.observe.codec import to_json
+from pyvrrp.observe.others import MissingForwarding, OtherInstance, OtherUnit, isolated_members, obstacle
 from pyvrrp.observe.status import DisabledIpv6
 from pyvrrp.site.disabled_ipv6 import find_disabled_ipv6
 from pyvrrp.time_units import Micros
@@ -43,8 +43,6 @@ _PACKED: Final = "zlib "
 """The beginning of a compressed text."""
 _EVENTS_PER_MESSAGE: Final = 100
 """Number of events in a message."""
-_FACTS: Final = ("state", "since", "effective_priority", "failover", "gives_way", "faults", "addresses", "trackers")
-"""Members of an instance that its description needs."""
 _IPV6: Final = "IPv6 for"
 """The kind of the failed tracker that reports a device without IPv6. Its name is a VIP on this device."""
 
@@ -81,19 +79,25 @@ class ThisDirector:
         self._count = 0
         """Number of events so far."""
 
-    def describe_instances(self, found: Sequence[Mapping[str, Any]], to_epoch: Micros) -> dict[str, str]:
-        """The changed messages about the instances, by topic. `found`: the instances as JSON."""
+    def describe_instances(self, found: Sequence[InstanceSnapshot], to_epoch: Micros) -> dict[str, str]:
+        """The changed messages about the instances, by topic."""
         self._read_disabled_ipv6()
-        members = (instance for instance in found if instance["state"] == "BACKUP" and instance.get("sync_group"))
-        isolated = isolated_members(GroupMember(*(member[key] for key in GroupMember._fields)) for member in members)
+        isolated = isolated_members(found)
         facts: dict[str, object] = {
-            instance["name"]: [
-                *map(instance.get, _FACTS),
-                instance.get("sync_group"),
-                instance.get("replica_checks"),
-                instance["name"] in isolated,
+            instance.name: [
+                instance.state,
+                instance.since,
+                instance.effective_priority,
+                instance.failover,
+                instance.gives_way,
+                instance.faults,
+                instance.addresses,
+                instance.trackers,
+                instance.sync_group,
+                instance.replica_checks,
+                instance.name in isolated,
                 self.disabled_forwarding,
-                self._disabled_ipv6.get(instance["name"]),
+                self._disabled_ipv6.get(instance.name),
             ]
             for instance in found
         }
@@ -102,9 +106,9 @@ class ThisDirector:
         before, self._facts = self._facts, facts
         changed = {name for name in before.keys() | facts.keys() if before.get(name) != facts.get(name)}
         for instance in found:
-            if instance["name"] in changed:
-                self.instances[instance["name"]] = _describe(
-                    instance, to_epoch, self.disabled_forwarding, is_isolated=instance["name"] in isolated
+            if instance.name in changed:
+                self.instances[instance.name] = _describe(
+                    instance, to_epoch, self.disabled_forwarding, is_isolated=instance.name in isolated
                 )
         for name in before.keys() - facts.keys():
             del self.instances[name]
@@ -291,28 +295,24 @@ def unpack(text: str) -> str:
 
 
 def _describe(
-    instance: Mapping[str, Any], to_epoch: Micros, sysctls: Iterable[str], *, is_isolated: bool
+    instance: InstanceSnapshot, to_epoch: Micros, sysctls: Iterable[str], *, is_isolated: bool
 ) -> OtherInstance:
-    is_usual = instance["state"] in ("MASTER", "BACKUP") and instance.get("failover") != "forced"
-    failed = [
-        from_json(InstanceTracker, tracker, lenient=True)
-        for tracker in instance.get("trackers", ())
-        if tracker["failure"]
-    ]
+    is_usual = instance.state in ("MASTER", "BACKUP") and instance.failover != "forced"
+    failed = instance.failed_trackers
     failed += [InstanceTracker(kind="sysctl", name=name, failure="is 0") for name in sysctls]
     if is_isolated:
-        failed.append(InstanceTracker(kind="interface", name=instance["interface"], failure="gets no advertisements"))
-    gateway = instance.get("track_gateway")
+        failed.append(InstanceTracker(kind="interface", name=instance.interface, failure="gets no advertisements"))
+    gateway = instance.track_gateway
     return OtherInstance(
-        name=instance["name"],
-        state=instance["state"],
-        since=instance.get("since", 0) + to_epoch,
-        priority=instance.get("effective_priority", 0),
-        addresses=tuple(address["address"].partition("/")[0] for address in instance["addresses"]),
-        problem="" if is_usual else obstacle(from_json(InstanceSnapshot, instance, lenient=True)),
+        name=instance.name,
+        state=instance.state,
+        since=instance.since + to_epoch,
+        priority=instance.effective_priority,
+        addresses=tuple(address.ip for address in instance.addresses),
+        problem="" if is_usual else obstacle(instance),
         failed_trackers=tuple(failed),
-        sync_group=instance.get("sync_group"),
-        is_last_resort=bool(instance.get("gives_way")),
-        is_cut_off=bool(gateway and gateway["is_cut_off"]),
-        is_replica=bool(instance.get("replica_checks")),
+        sync_group=instance.sync_group,
+        is_last_resort=bool(instance.gives_way),
+        is_cut_off=bool(gateway and gateway.is_cut_off),
+        is_replica=bool(instance.replica_checks),
     )

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from pyvrrp.core.drain.ports import balanced_ports
 from pyvrrp.extensions.link.helper_settings import PoolSettings, ResetSettings, resets_connections
 from pyvrrp.model.vrrp import State
-from pyvrrp.runtime.takeover_time import acts_as_master
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.model.config import Config
 
 
@@ -23,15 +23,14 @@ class SettingsMaker:
         keys = (key for server in config.virtual_servers for key in server.services())
         self._balances_marks = any(key.endpoint is None for key in keys)
 
-    def make(self, states: Sequence[Mapping[str, Any]], drained: Collection[str], *, is_testing: bool) -> ResetSettings:
-        """`states` has the instances as JSON."""
-        held = _devices(filter(acts_as_master, states))
+    def make(self, states: Sequence[InstanceSnapshot], drained: Collection[str], *, is_testing: bool) -> ResetSettings:
+        held = _devices(state for state in states if state.acts_as_master)
         devices = _devices(states) | held  # a VIP such as fe80::1 can also be in an instance that is not master
         return ResetSettings(
             devices=tuple(devices.items()),
             held=tuple(held),
             followed=tuple(_devices(filter(_hears_master, states))),
-            in_fault=tuple(_devices(state for state in states if state["state"] == State.FAULT.name)),
+            in_fault=tuple(_devices(state for state in states if state.state == State.FAULT.name)),
             drained=tuple(sorted(drained)),
             balanced_ports=self._balanced_ports,
             balances_marks=self._balances_marks,
@@ -39,13 +38,13 @@ class SettingsMaker:
         )
 
 
-def _devices(states: Iterable[Mapping[str, Any]]) -> dict[str, str]:
+def _devices(states: Iterable[InstanceSnapshot]) -> dict[str, str]:
     """Return the device of each VIP of these instances."""
-    return {vip["address"].partition("/")[0]: vip["dev"] for state in states for vip in state["addresses"]}
+    return {vip.ip: vip.dev for state in states for vip in state.addresses}
 
 
-def _hears_master(state: Mapping[str, Any]) -> bool:
-    return state["state"] == State.BACKUP.name and bool((state["last_advert"] or 0) > state["since"])
+def _hears_master(state: InstanceSnapshot) -> bool:
+    return state.state == State.BACKUP.name and (state.last_advert or 0) > state.since
 
 
 def pool_settings(config: Config) -> PoolSettings:
@@ -61,5 +60,5 @@ def pool_settings(config: Config) -> PoolSettings:
     )
 
 
-def with_held_vips(settings: PoolSettings, states: Iterable[Mapping[str, Any]]) -> PoolSettings:
-    return replace(settings, devices=tuple(_devices(filter(acts_as_master, states)).items()))
+def with_held_vips(settings: PoolSettings, states: Iterable[InstanceSnapshot]) -> PoolSettings:
+    return replace(settings, devices=tuple(_devices(state for state in states if state.acts_as_master).items()))

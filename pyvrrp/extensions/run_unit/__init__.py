@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Kind, Level
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.data_classes import frozen
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.others import OtherUnit, UnitPhase
 from pyvrrp.observe.status import UnitSnapshot
-from pyvrrp.runtime.takeover_time import acts_as_master
 from pyvrrp.supervision.state_follower import StateFollower
 
 if TYPE_CHECKING:
@@ -109,23 +109,22 @@ class UnitsProcess(StateFollower):
     def undo(self, desired: DesiredUnits) -> DesiredUnits:
         return DesiredUnits(units=tuple(replace(unit, state="a crash", runs=False) for unit in desired.units))
 
-    def desired(self, status: dict[str, Any] | None) -> DesiredUnits:
-        found: dict[str, Any] = status or {"instances": (), "sync_groups": ()}
-        instances = {instance["name"]: instance for instance in found["instances"]}
-        groups = {group["name"]: group for group in found["sync_groups"]}
+    def desired(self, vrrp: VrrpSnapshot | None) -> DesiredUnits:
+        vrrp = vrrp or VrrpSnapshot()
+        instances = {instance.name: instance for instance in vrrp.instances}
+        groups = {group.name: group for group in vrrp.sync_groups}
         units = []
         for unit, (owner, is_group) in self._owners.items():
             if owner not in self._configured:
                 units.append(DesiredUnit(unit=unit, owner=owner, state="a reload", runs=False))
                 continue
-            owner_status = (groups if is_group else instances).get(owner)
-            members = (
-                [instances[name] for name in owner_status["members"] if name in instances]
-                if is_group and owner_status
-                else [owner_status]
-            )
-            state = "" if owner_status is None else owner_status["state"]
-            runs = None if owner_status is None else _should_run(state, [member for member in members if member])
+            state, runs = "", None
+            if is_group and owner in groups:
+                state = groups[owner].state
+                runs = _should_run(state, [instances[name] for name in groups[owner].members if name in instances])
+            elif not is_group and owner in instances:
+                state = instances[owner].state
+                runs = _should_run(state, [instances[owner]])
             units.append(DesiredUnit(unit=unit, owner=owner, state=state, runs=runs))
         return DesiredUnits(units=tuple(units))
 
@@ -137,10 +136,10 @@ class UnitsProcess(StateFollower):
             self._failures.pop(snapshot.unit, None)
 
 
-def _should_run(state: str, members: list[dict[str, Any]]) -> bool | None:
+def _should_run(state: str, members: list[InstanceSnapshot]) -> bool | None:
     """Whether the unit of an instance, or of a sync group with these members, should run. None: it stays as it is."""
-    present = [address["present"] for member in members for address in member["addresses"]]
+    present = [address.present for member in members for address in member.addresses]
     if state == "MASTER":
         return True if all(present) else None  # it starts when the addresses are there
     # A new worker keeps the addresses of the one that it replaces, until it is master again or hears another one.
-    return None if state in ("INIT", "BACKUP") and any(map(acts_as_master, members)) else False
+    return None if state in ("INIT", "BACKUP") and any(member.acts_as_master for member in members) else False

@@ -9,7 +9,6 @@ from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.core.vrrp.snapshot import Cause, GatewaySnapshot
 from pyvrrp.extensions.peers.this_director import ThisDirector
 from pyvrrp.model.config import Config
-from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.lost_networks import find_faults_without_master
 from pyvrrp.observe.others import OtherUnit, UnitPhase, may_be_cut_off
 from pyvrrp.time_units import MINUTE
@@ -66,7 +65,7 @@ def test_a_director_reports_in_a_field_that_it_is_cut_off(is_cut_off):
     gateway = GatewaySnapshot(interface="eth0", is_cut_off=is_cut_off)
     snapshot = replace(ALONE, state="FAULT", faults=("other words",), track_gateway=gateway)
     director = ThisDirector()
-    director.describe_instances([to_json(snapshot)], 0)
+    director.describe_instances([snapshot], 0)
     assert director.instances[snapshot.name].is_cut_off is is_cut_off
 
 

@@ -399,7 +399,7 @@ async def test_a_director_that_is_no_longer_master_moves_nothing(monkeypatch: py
 def test_the_supervisor_does_not_wait_for_the_disk_of_a_token(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("pyvrrp.extensions.cloud._version", lambda path: sleep(1000))
     text = "interface eth0\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.9\n}\ncloud hetzner /token"
-    workers = Mock(snapshot=lambda _: None)
+    workers = Mock(vrrp_snapshot=lambda: None)
     CloudProcess(workers, Mock(), Mock()).configure(loaded(f"vrrp_instance V {{\n{text}\n}}\n").config)
 
 
@@ -407,7 +407,7 @@ def test_a_backup_gets_a_new_token_too(tmp_path: Path) -> None:
     """Nothing else has changed. The process may not read the file itself."""
     token = tmp_path / "token"
     token.write_text("old")
-    workers = Mock(snapshot=Mock(return_value=None))
+    workers = Mock(vrrp_snapshot=Mock(return_value=None))
     process = CloudProcess(workers, Mock(), Mock())
     text = "interface eth0\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.9\n}"
     config = loaded(f"vrrp_instance V {{\n{text}\ncloud hetzner {token}\n}}\n").config

@@ -12,6 +12,7 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.config import load
+from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.extensions.connection_copies.binding import Binder
 from pyvrrp.extensions.connection_copies.binding_pools import binding_pools
 from pyvrrp.extensions.keep_connections.follower import ConnectionsProcess
@@ -138,9 +139,9 @@ def test_a_tunneled_flow_of_two_possible_pools_gets_the_lower_mark(prefix: str, 
 @pytest.mark.parametrize(("role", "marks"), [("BACKUP", [(7,)]), ("MASTER", [])])
 def test_only_a_worker_that_receives_copies_gets_the_pools(prefix: str, role: str, marks: list) -> None:
     instance = "vrrp_instance web {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"
-    process = ConnectionsProcess(Mock(snapshot=lambda _: None), Mock(), Mock())
+    process = ConnectionsProcess(Mock(vrrp_snapshot=lambda: None), Mock(), Mock())
     process.configure(config_of(instance + pool("fwmark 7", 80), prefix))
-    place = process.desired({"instances": [state(state=role, master_address=None, addresses=[])]})
+    place = process.desired(VrrpSnapshot(instances=(state(state=role, master_address=None, addresses=[]),)))
     assert [found.marks for found in place.binding_pools] == marks
 
 

@@ -21,6 +21,7 @@ import pytest
 
 from pyvrrp.config import load
 from pyvrrp.core.notes import Level
+from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.errors import WireError
 from pyvrrp.extensions.connection_copies import backup, master
 from pyvrrp.extensions.connection_copies.moving import COPY_TIMEOUT_SECONDS, STAYS, OwnAddresses
@@ -41,6 +42,7 @@ from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Connection, Kind, decode, encode, frames, key, message, records
 from tests.releases import LAST_RELEASE, unpack
 from tests.unit.config.helpers.files import source
+from tests.unit.extensions.peers.helpers import directors
 from tests.unit.helpers.ports import reserved_port
 from tests.unit.kernel.helpers.samples import ESTABLISHED as STATE
 from tests.unit.kernel.helpers.samples import STATUS, TIMEOUT, WAYS
@@ -62,13 +64,7 @@ PLACE = HelperSettings(
     is_balancer=False,
     virtual_addresses=(),
 )
-STATE_OF_V = {
-    "name": "V",
-    "state": "BACKUP",
-    "source_address": "192.0.2.1",
-    "master_address": None,
-    "addresses": [{"address": "192.0.2.10/24"}],
-}
+BACKUP_V = VrrpSnapshot(instances=(directors.state("V", source_address="192.0.2.1"),))
 ESTABLISHED = bytes.fromhex(WAYS + STATUS + TIMEOUT + STATE)
 
 
@@ -253,7 +249,7 @@ async def test_a_backup_without_the_mark_is_refused() -> None:
 def test_the_supervisor_passes_messages_on() -> None:
     sent: list[dict[str, Any]] = []
     workers = Mock(
-        snapshot=lambda _: json.dumps({"instances": [STATE_OF_V]}).encode(),
+        vrrp_snapshot=lambda: BACKUP_V,
         run_helper=lambda role, task, said: sent.append(json.loads(task.frame)),
     )
     loaded = load(source("vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"))
@@ -276,7 +272,7 @@ def test_a_new_vrrp_worker_that_keeps_the_addresses_changes_nothing() -> None:
     loaded = load(source("vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"))
 
     def place(state: str, *, present: bool) -> HelperSettings | None:
-        found = {**STATE_OF_V, "state": state, "addresses": [{"address": "192.0.2.10/24", "present": present}]}
+        found = directors.state("V", state=state, addresses=[{"address": "192.0.2.10/24", "present": present}])
         return make_settings(loaded.config.vrrp_instances[0], False, (), [found], ())
 
     assert place("MASTER", present=True) == place("BACKUP", present=True) != place("BACKUP", present=False)
@@ -616,7 +612,7 @@ async def test_a_full_table_is_logged_once_and_gets_the_rest_later() -> None:
 
 @pytest.mark.parametrize(("more", "copied"), [("", True), ("lvs_sync_daemon eth0 V", False)])
 def test_connections_of_ipvs_are_copied_unless_the_kernel_does_it(more: str, copied: bool) -> None:
-    workers = Mock(snapshot=lambda _: json.dumps({"instances": [STATE_OF_V]}).encode())
+    workers = Mock(vrrp_snapshot=lambda: BACKUP_V)
     instance = "interface eth0\nvirtual_router_id 5\nkeep_connections\nvirtual_ipaddress {\n192.0.2.10/24\n}"
     server = "virtual_server 192.0.2.11 80 {\nlb_algo rr\nreal_server 192.0.2.21 80 {\n}\n}"
     loaded = load(source(f"global_defs {{\n{more}\n}}\nvrrp_instance V {{\n{instance}\n}}\n{server}\n"))
@@ -855,7 +851,7 @@ print(from_json(HelperSettings, json.load(sys.stdin), lenient=True).is_balancer)
 @pytest.mark.slow
 def test_the_helper_of_the_last_release_reads_the_saved_cleanup_task(tmp_path: Path) -> None:
     """It gets that task after a kill and a downgrade."""
-    workers = Mock(snapshot=lambda _: json.dumps({"instances": [STATE_OF_V]}).encode())
+    workers = Mock(vrrp_snapshot=lambda: BACKUP_V)
     instance = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"
     server = "virtual_server 192.0.2.11 80 {\nlb_algo rr\nreal_server 192.0.2.21 80 {\n}\n}\n"
     ConnectionsProcess(workers, Mock(), Mock()).configure(load(source(instance + server)).config)

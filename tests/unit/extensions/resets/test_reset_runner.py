@@ -23,6 +23,7 @@ from pyvrrp.kernel import tcp_sockets
 from pyvrrp.model.config import Config
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire.connections import FourTuple
+from tests.unit.extensions.peers.helpers import directors
 
 VIP = ip_address("192.0.2.10").packed
 WAITER = FourTuple(ip_address("10.0.0.1").packed, VIP, 40000, 5432)
@@ -46,7 +47,7 @@ def test_a_lasting_refusal_is_tried_again_only_once_a_minute(monkeypatch: pytest
 def director(state: str, *, drained: tuple[str, ...] = (), is_testing: bool = False) -> tuple[runner.ResetRunner, Mock]:
     """Return the task of a director in this state, and its end of the link."""
     vip = {"address": f"{ip_address(VIP)}/24", "dev": "lo"}
-    instance = {"state": state, "addresses": [vip], "last_advert": None, "since": 0}
+    instance = directors.state(state=state, addresses=[vip])
     messages = Mock()
     resets = runner.ResetRunner(Mock(instance="V"), messages)
     resets.configure(SettingsMaker(Config()).make([instance], drained, is_testing=is_testing))

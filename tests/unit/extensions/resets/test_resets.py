@@ -12,13 +12,13 @@ import pytest
 from scapy.layers.inet import IP, TCP
 from scapy.layers.inet6 import IPv6
 
+from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.extensions.keep_connections.follower import ConnectionsProcess
 from pyvrrp.extensions.link.helper_settings import PoolSettings, resets_connections
 from pyvrrp.extensions.link.messages import MAX_MESSAGE_LENGTH, RESET_LISTS, RESET_REPORT, Messages
 from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS
 from pyvrrp.extensions.resets.core.messages import PART_SIZE, Report, decode_part, encode_part
 from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
-from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.reset_servers import ResetServer
 from pyvrrp.observe.status import ResetsSnapshot
 from pyvrrp.wire.connections import FourTuple
@@ -123,10 +123,10 @@ def test_the_supervisor_passes_a_drain_a_test_and_the_pools_on() -> None:
     vip = "virtual_ipaddress {\n192.0.2.10/24\n}"
     lines = f"interface eth0\nvirtual_router_id 5\nreset_broken_connections\nkeep_connections\n{KEY % ''}\n{vip}"
     pool = "virtual_server 192.0.2.10 80 {\nprotocol TCP\nreal_server 10.0.0.1 80 {\n}\n}\n"
-    link = ConnectionsProcess(Mock(snapshot=lambda _: None), Mock(), Mock(), is_testing=lambda: True)
+    link = ConnectionsProcess(Mock(vrrp_snapshot=lambda: None), Mock(), Mock(), is_testing=lambda: True)
     link.configure(loaded(f"vrrp_instance V {{\n{lines}\n}}\n{pool}").config)
     link._drains = Mock(addresses={"192.0.2.10"})
     address = replace(MASTER.addresses[0], address="192.0.2.10/24", dev="eth0")
-    place = link.desired({"instances": [to_json(replace(MASTER, name="V", addresses=(address,)))]})
+    place = link.desired(VrrpSnapshot(instances=(replace(MASTER, name="V", addresses=(address,)),)))
     assert (place.resets.drained, place.resets.is_testing) == (("192.0.2.10",), True)
     assert place.pools == PoolSettings(devices=(("192.0.2.10", "eth0"),), resets=True)

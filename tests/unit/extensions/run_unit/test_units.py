@@ -19,7 +19,7 @@ from pyvrrp.model.vrrp import InstanceOptions, SyncGroup
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.status import UnitSnapshot
 from pyvrrp.runtime import helper_process
-from pyvrrp.runtime.takeover_time import without_masters
+from pyvrrp.runtime.takeover_time import read_snapshot, without_masters
 from tests.unit.observe.helpers.example_status import GROUP, MASTER
 from tests.unit.tools.simulate.helpers.stage import config, instance
 from tests.waiting import eventually
@@ -51,7 +51,7 @@ def test_wanted_state(told: list[Any], now: InstanceSnapshot, runs: bool | None,
     group = replace(GROUP, state=now.state, members=(now.name,))
     snapshot = to_json_text(VrrpSnapshot(instances=(now,), sync_groups=(group,))).encode()
     workers: Any = SimpleNamespace(
-        snapshot=lambda role: snapshot,
+        vrrp_snapshot=lambda: read_snapshot(snapshot),
         left=lambda role: None,
         run_helper=lambda role, task, said: told.append(json.loads(task.frame)["units"]),
     )
@@ -60,7 +60,7 @@ def test_wanted_state(told: list[Any], now: InstanceSnapshot, runs: bool | None,
     process = units.UnitsProcess(workers, history=None, log=lambda *_: None)  # type: ignore[arg-type]
     process.configure(config(instance(name=now.name, options=options), groups=(group_config,)))
     assert [unit["runs"] for unit in told[-1]] == [runs]
-    workers.snapshot = lambda role: without_masters(snapshot, {now.name})[0]
+    workers.vrrp_snapshot = lambda: read_snapshot(without_masters(snapshot, {now.name})[0])
     process.status_changed()
     assert [unit["runs"] for unit in told[-1]] == [False], "another director may take over from a crashed worker"
     process.configure(config())
