@@ -245,7 +245,7 @@ class ConnectionsProcess(StateFollower):
         resets = self._resets
         if resets is not None:
             problem = "; ".join(filter(None, (resets.problem, self._pools.problem)))
-            resets = replace(resets, problem=problem)
+            resets = replace(resets, real_servers=self._pools.told, problem=problem)
         own = {"connections": self._state, "internet": self._internet, "resets": resets}
         return {**own, "drains": self.drain_snapshots, **self._pair.reports}
 

@@ -16,9 +16,11 @@ from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.extensions.keep_connections.follower import ConnectionsProcess
 from pyvrrp.extensions.link.helper_settings import PoolSettings, resets_connections
 from pyvrrp.extensions.link.messages import MAX_MESSAGE_LENGTH, RESET_LISTS, RESET_REPORT, Messages
+from pyvrrp.extensions.link.supervisor_reports import POOL_STATE, PoolState
 from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS
 from pyvrrp.extensions.resets.core.messages import PART_SIZE, Report, decode_part, encode_part
 from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
+from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.reset_servers import ResetServer
 from pyvrrp.observe.status import ResetsSnapshot
 from pyvrrp.wire.connections import FourTuple
@@ -130,3 +132,12 @@ def test_the_supervisor_passes_a_drain_a_test_and_the_pools_on() -> None:
     place = link.desired(VrrpSnapshot(instances=(replace(MASTER, name="V", addresses=(address,)),)))
     assert (place.resets.drained, place.resets.is_testing) == (("192.0.2.10",), True)
     assert place.pools == PoolSettings(devices=(("192.0.2.10", "eth0"),), resets=True)
+
+
+def test_the_status_has_what_the_helper_reports_about_pools() -> None:
+    server = ResetServer(address="10.0.0.1:80", reason="it has left the pool", connections=2, at=20)
+    link = ConnectionsProcess(Mock(), Mock(), Mock())
+    link._resets = ResetsSnapshot(instance="V")
+    link._received(POOL_STATE, to_json_text(PoolState(told=(server,), uncounted=("10.0.0.2",), problem="refused")))
+    assert link.reports["resets"] == ResetsSnapshot(instance="V", real_servers=(server,), problem="refused")
+    assert link.uncounted_servers == ("10.0.0.2",)
