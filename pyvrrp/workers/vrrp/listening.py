@@ -411,7 +411,8 @@ class TablePoll:
         needs_upkeep = bool(self._peer_versions) or (self._bypass is not None and self._bypass.is_active)
         if needs_upkeep:
             interval = min(interval, _NEIGHBOR_POLL)
-        self._not_before = now + interval // 2
+        # A wake-up that comes too early for a reading is followed by another one before `due`.
+        self._not_before = now + (interval // 4 if entries else interval // 2)
         self.due = now + interval * 5 // 4 if self._instances and (entries or needs_upkeep) else None
 
     def _load(self) -> None:
