@@ -20,6 +20,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.sentences import listing
 from pyvrrp.site.ports import (
     Origin,
     Port,
@@ -140,12 +141,14 @@ def programs_with_untested_data(ports: Iterable[Port], targets: Iterable[Target]
     """
     tracked = [by_name(target.name) for target in targets if target.name]
     is_hidden_known = bool(tracked) and all(program.role for program in tracked)
-    names = (
-        port.program or f"the program on port {port.number}"
-        for port in ports
-        if port.listener is not None and not (by_process(port.program).role if port.program else is_hidden_known)
-    )
-    return list(dict.fromkeys(names))
+    local = [port for port in ports if port.listener is not None]
+    names = list(dict.fromkeys(port.program for port in local if port.program and not by_process(port.program).role))
+    hidden = sorted({port.number for port in local if not port.program})
+    if hidden and not is_hidden_known:
+        names.append(
+            f"the service on {'port' if len(hidden) == 1 else 'ports'} {listing(map(str, hidden), short=True)}"
+        )
+    return names
 
 
 def read_ports_in_use(vips: Collection[Address]) -> set[tuple[Address, int]]:

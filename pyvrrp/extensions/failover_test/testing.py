@@ -26,8 +26,8 @@ from pyvrrp.extensions.failover_test.forwarding import ForwardingTest
 from pyvrrp.extensions.failover_test.gateway import GatewayTest, add_result
 from pyvrrp.extensions.failover_test.new_master import NewMaster
 from pyvrrp.extensions.failover_test.units import UnitsOutcome, units_of, watch_units
-from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, add_units, conclude, new_problem
-from pyvrrp.extensions.local_services import stored_data as databases
+from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, add_units, add_untested_data, conclude, new_problem
+from pyvrrp.extensions.local_services import stored_data
 from pyvrrp.extensions.local_services.port_survey import Survey, read_ipvs_table
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover
@@ -98,7 +98,7 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
             connected = await failover_drain.connected_drains(daemon, instances, wait_for_all=True)
             drains = failover_drain.RoundTrip(connected, duration, force=arguments.get("force") is True)
             failover_drain.check_way_back()
-    await databases.check_other_directors(daemon.services.link, arguments, databases.TEST)
+    await stored_data.check_other_directors(daemon.services.link, arguments, stored_data.TEST)
     _refuse(running, name, await failover.read_states(running, names))
     if running.test is not None:
         raise BadRequestError(f"the failover test of {running.test.name} is still running")
@@ -383,6 +383,7 @@ class FailoverTest:
             kinds = ("DNS queries" if port.is_dns else "SIP requests" for _, port in survey.wrong_sources)
             requests = listing(kinds, short=True)
             self._fail_also(f"this director answers {requests} for {vips} from another address, which clients refuse")
+        self._report = add_untested_data(self._report, survey.untested_data)
 
     async def _was_master_again(self) -> bool:
         before = sum(state.stats.become_master for state in self._before)

@@ -96,6 +96,13 @@ def add_units(report: Report, units: UnitsOutcome, *, has_check: bool) -> Report
     return report if is_tested else replace(report, ending=Ending.INCONCLUSIVE, only_connected=False)
 
 
+def add_untested_data(report: Report, programs: Sequence[str]) -> Report:
+    """A test that has passed says nothing about what clients have stored in these programs on the other director."""
+    if report.ending is not Ending.PASSED or not programs:
+        return report
+    return replace(report, reason=f"{report.reason}; the data of {listing(programs, short=True)} was not tested")
+
+
 def _select_rows(rows: Iterable[PortRow], places: Iterable[VipPort]) -> list[PortRow]:
     wanted = {(str(address), str(port)) for address, port in places}
     return [row for row in rows if (row.address, row.port) in wanted]

@@ -30,6 +30,8 @@ pytestmark = pytest.mark.root
 
 VIP_6 = "2001:db8::100"
 SCRIPTS = "global_defs {\n script_user root\n}\n"
+UNTESTED_DATA = f"the data of {Path('/proc/self/comm').read_text().strip()} was not tested"
+"""The process of the tests has the listening sockets."""
 Run = Callable[..., tuple[int, str]]
 
 
@@ -118,10 +120,8 @@ def test_a_pair_that_works_then_mistakes(lab: Lab, run: Run, listeners: Listener
         f"{VIP}|123/udp|cannot be tested|cannot be tested",
     ]
     assert output.splitlines()[-1].startswith("The test only connected")
-    assert (status, output.splitlines()[-2]) == (
-        0,
-        f"The test passed: 192.0.2.2 took over, and answered on {VIP} 53/udp and 80/tcp; 1 more port was not tested.",
-    )
+    passed = f"192.0.2.2 took over, and answered on {VIP} 53/udp and 80/tcp; 1 more port was not tested"
+    assert (status, output.splitlines()[-2]) == (0, f"The test passed: {passed}; {UNTESTED_DATA}.")
     (gap,) = re.findall(r"Nobody had the addresses for ([\d.]+) s", output)
     zero = next(advert for advert in lab.adverts("d1") if advert.priority == 0)
     assert float(gap) == pytest.approx(lab.adverts("d2")[0].at - zero.at, abs=0.5)
@@ -299,7 +299,8 @@ def test_check(lab: Lab, run: Run, listeners: Listeners) -> None:
     connect = f"bash -c ': connect < /dev/tcp/{VIP}/80'"
     listeners.tcp(d2, 80)
     status, output = run_check(connect)
-    assert (status, output.splitlines()[-1]) == (0, "The test passed: 192.0.2.2 took over, and the check succeeded.")
+    passed = f"192.0.2.2 took over, and the check succeeded; {UNTESTED_DATA}"
+    assert (status, output.splitlines()[-1]) == (0, f"The test passed: {passed}.")
 
     # This machine answers itself.
     d1.set_sysctls("net.ipv4.conf.all.arp_ignore=1")

@@ -63,6 +63,7 @@ def test_beside_a_dns_server_a_store_counts_only_with_a_client_even_if_it_has_ju
     said = failover_test(machines)
     assert "The test passed" in said
     assert "6379" not in said
+    assert "the data of redis-server was not tested" in said
 
     # Redis closes first, which leaves only a socket in TIME_WAIT.
     machines.run("client", f"bash -c {quote(f'exec 3<>/dev/tcp/{VIP}/6379; echo quit >&3; cat <&3')}")

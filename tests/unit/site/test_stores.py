@@ -175,7 +175,8 @@ def test_a_backup_does_not_guess_because_its_service_may_bind_the_vip_only_later
         ("", "dnsmasq 53, mariadbd 3306", ["mariadbd"]),
         ("", "haproxy 3306, unbound 53, sshd 22", []),
         ("systemctl is-active haproxy", "? 80", []),
-        ("systemctl is-active shop", "? 7000", ["the program on port 7000"]),
+        ("systemctl is-active shop", "? 7000", ["the service on port 7000"]),
+        ("", "? 7001, ? 7000", ["the service on ports 7000 and 7001"]),
     ],
 )
 def test_the_programs_whose_data_a_test_does_not_cover(check: str, sockets: str, names: list[str]) -> None:

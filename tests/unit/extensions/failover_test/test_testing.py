@@ -102,7 +102,7 @@ class FakeDirector:
     """The supervisor, its link, and the tests of the ports and of the gateway."""
 
     has_marks = is_guessed = False
-    partly_tested = limited = sources = histories = ()
+    partly_tested = limited = untested_data = sources = histories = ()
     extra_seconds = 0
 
     def __init__(self, site: FakeSite) -> None:

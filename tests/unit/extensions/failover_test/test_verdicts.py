@@ -14,7 +14,7 @@ from pyvrrp.config import load
 from pyvrrp.core.lvs.ipvs_table import Destination, Service, Table
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
 from pyvrrp.extensions.failover_test.testing import FailoverTest
-from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, conclude, new_problem
+from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, add_untested_data, conclude, new_problem
 from pyvrrp.extensions.local_services import port_survey as failover_ports
 from pyvrrp.extensions.local_services.port_survey import Observed
 from pyvrrp.model.config import Config
@@ -226,6 +226,14 @@ def test_the_whole_test(rows: list[PortRow], check: CheckOutcome | None, ending:
     report = conclude(Report(ending=Ending.INTERRUPTED, reason="", master=str(OTHER), rows=tuple(rows)), check)
     assert (report.ending, words in report.reason) == (ending, True), report.reason
     assert report.only_connected == (ending is Ending.PASSED and check is None and GOOD in rows)
+
+
+@pytest.mark.parametrize("ending", Ending)
+def test_only_a_passed_test_names_the_data_that_it_has_not_tested(ending: Ending) -> None:
+    report = Report(ending=ending, reason="it took over")
+    assert add_untested_data(report, []) == report
+    addition = "; the data of shop and blog was not tested" if ending is Ending.PASSED else ""
+    assert add_untested_data(report, ["shop", "blog"]).reason == f"it took over{addition}"
 
 
 def test_a_firewall_mark_needs_a_port_or_a_check() -> None:
