@@ -254,4 +254,4 @@ def test_the_recipe(site: ServicesBed, recipe: Recipe) -> None:
     site.kill("server1")
     site.until_shown("director2", " 0/2 up")
     report = site.attempt("director2", "pyvrrp doctor --listen 0").stdout
-    assert re.search("problem: (Too few|All) real servers", report)  # "All" with fail_open
+    assert re.search("problem: (Too few|All|No) real server", report)  # with fail_open: "All", and soon "No"

@@ -300,6 +300,8 @@ TABLE = [
         "none", "VirtualServerWithoutQuorum!", "", "20"),  # b does not drain its last server on the order of a
     Row("fail_open", pool_with("fail_open"), [on("s1 s2", "touch /run/sick")],
         "all", f"VirtualServerWithoutQuorum RealServerDown {NO_SPARE}", "servers", "11"),
+    Row("fail_open with dead servers", pool_with("fail_open"), [on("s1 s2", STOP_NGINX)],
+        "none", f"{NO_QUORUM} RealServerDown {NO_SPARE}", "servers", "21"),
     Row("sorry server", pool_with("sorry_server 10.0.0.22 81"), [on("s1 s2", "touch /run/sick")],
         "none", f"{NO_QUORUM} RealServerDown {NO_SPARE}", "servers", "22"),
     Row("backup loses its pool", POOL, [do.unplug("b-1")],

@@ -20,7 +20,7 @@ from tests.unit.core.lvs.helpers.samples import RS1, RS2, Driver, config, real_s
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 
-class Site:
+class WatchedPool:
     """One pool, with a listener and a probe whose results the test sets."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -56,47 +56,47 @@ class Site:
 
 
 @pytest.fixture
-def site(monkeypatch: pytest.MonkeyPatch) -> Site:
-    made = Site(monkeypatch)
+def watched(monkeypatch: pytest.MonkeyPatch) -> WatchedPool:
+    made = WatchedPool(monkeypatch)
     made.fail_checks("timeout")
     return made
 
 
-def test_the_verdict_waits_for_the_first_clients(site: Site) -> None:
-    first = site.after(0)
+def test_the_verdict_waits_for_the_first_clients(watched: WatchedPool) -> None:
+    first = watched.after(0)
     assert (first.is_probing, first.no_server_answers) == (True, False)
-    later = site.after(3)
+    later = watched.after(3)
     assert (later.is_probing, later.no_server_answers) == (False, True)
 
 
-def test_a_wrong_answer_of_one_server_is_an_answer(site: Site) -> None:
-    site.fail_checks("status 500", answering=(RS2,))
-    assert site.virtual.fail_open.is_active
-    assert not site.after(3).no_server_answers
-    site.listener.close.assert_called_once()
+def test_a_wrong_answer_of_one_server_is_an_answer(watched: WatchedPool) -> None:
+    watched.fail_checks("status 500", answering=(RS2,))
+    assert watched.virtual.fail_open.is_active
+    assert not watched.after(3).no_server_answers
+    watched.listener.close.assert_called_once()
 
 
-def test_an_answer_to_a_client_counts_for_two_minutes(site: Site) -> None:
-    site.answer_client()
-    assert [site.after(seconds).no_server_answers for seconds in (3, 110, 10)] == [False, False, True]
+def test_an_answer_to_a_client_counts_for_two_minutes(watched: WatchedPool) -> None:
+    watched.answer_client()
+    assert [watched.after(seconds).no_server_answers for seconds in (3, 110, 10)] == [False, False, True]
 
 
-def test_later_clients_without_an_answer_contradict_it(site: Site) -> None:
-    site.answer_client()
-    site.clients = 50  # they came while the worker did not listen
-    assert not site.after(10).no_server_answers
-    site.clients += 2
-    assert not site.after(1).no_server_answers
-    site.clients += 1
-    assert site.after(1).no_server_answers
-    site.answer_client()
-    assert not site.after(1).no_server_answers
+def test_later_clients_without_an_answer_contradict_it(watched: WatchedPool) -> None:
+    watched.answer_client()
+    watched.clients = 50  # they came while the worker did not listen
+    assert not watched.after(10).no_server_answers
+    watched.clients += 2
+    assert not watched.after(1).no_server_answers
+    watched.clients += 1
+    assert watched.after(1).no_server_answers
+    watched.answer_client()
+    assert not watched.after(1).no_server_answers
 
 
-def test_another_failure_of_the_checks_contradicts_it(site: Site) -> None:
-    site.answer_client()
-    site.fail_checks("refused")
-    assert site.after(1).no_server_answers
+def test_another_failure_of_the_checks_contradicts_it(watched: WatchedPool) -> None:
+    watched.answer_client()
+    watched.fail_checks("refused")
+    assert watched.after(1).no_server_answers
 
 
 @pytest.mark.parametrize(
@@ -108,13 +108,13 @@ def test_another_failure_of_the_checks_contradicts_it(site: Site) -> None:
         (Probed(failing=2, is_running=True), True),
     ],
 )
-def test_with_direct_routing_a_probe_decides(site: Site, probed: Probed, is_silent: bool) -> None:
-    site.probed = probed
-    assert site.after(3).no_server_answers == is_silent
+def test_with_direct_routing_a_probe_decides(watched: WatchedPool, probed: Probed, is_silent: bool) -> None:
+    watched.probed = probed
+    assert watched.after(3).no_server_answers == is_silent
 
 
 @pytest.mark.parametrize(("seconds", "verdict"), [(0, Verdict.WARNING), (3, Verdict.CRITICAL)])
-def test_the_verdict_of_the_plugin(site: Site, seconds: int, verdict: Verdict) -> None:
-    lvs = site.driver.balancer.snapshot({site.virtual.key: (site.after(seconds), {})})
+def test_the_verdict_of_the_plugin(watched: WatchedPool, seconds: int, verdict: Verdict) -> None:
+    lvs = watched.driver.balancer.snapshot({watched.virtual.key: (watched.after(seconds), {})})
     sentences = summarize(replace(EXAMPLE_STATUS, vrrp=None, lvs=lvs))
     assert worst_verdict(sentence for sentence in sentences if "fail_open" in sentence.text) is verdict
