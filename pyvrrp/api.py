@@ -281,14 +281,18 @@ def failover(
     """Hand the instance or sync group `name` over to another director, until `resume`.
 
     Raises RefusedError if the other director is known to be broken, or if none takes over: this one then stays master.
-    With `force`, it gives up the VIPs in any case.
+    The same holds if the new master of a gateway does not forward. With `force`, it gives up the VIPs in any case.
 
     With `drain`, the open TCP connections of this director continue for this long at most. The function returns after
     the handover: `wait_for_drain` waits for the connections. A drain in front of a database can lose writes, so it
     raises RefusedError, unless `allow_database` is true.
     """
     arguments = _with_drain({"name": name, "force": force}, drain, allow_database)
-    result = _read(FailoverResult, _run("failover", arguments, socket, netns))
+    answer = _run("failover", arguments, socket, netns)
+    result = _read(FailoverResult, answer)
+    if isinstance(answer, dict) and answer.get("failure"):
+        end = "is master again" if result.outcome is Outcome.RETURNED else "could not take the VIPs back"
+        raise RefusedError(f"{result.master} took over {name}, but {answer['failure']}. This director {end}")
     if result.outcome is Outcome.RETURNED:
         refused = f"; advertisements of {result.refused} were refused" if result.refused else ""
         raise RefusedError(f"no other director took over {name}, so this one is master again{refused}")

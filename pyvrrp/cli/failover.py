@@ -102,6 +102,11 @@ def failover(
     until = f"until you run: pyvrrp resume {quote(name)}"
     if refused := result.get("refused"):
         print_error(f"advertisements of {refused} were refused: pyvrrp show {quote(name)} has the reason", 0)
+    if failure := result.get("failure"):
+        is_back = result["outcome"] == "returned"
+        end = "This director is master again" if is_back else "This director could not take the VIPs back"
+        advice = f"Run pyvrrp doctor on {result['master']}. To hand over anyway, add --force."
+        return print_error(f"{result['master']} took over {name}, but {failure}. {end}", REFUSED, advice)
     match result["outcome"]:
         case "returned":
             return print_error(

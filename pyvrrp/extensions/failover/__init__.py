@@ -3,6 +3,8 @@
 - `command`: `pyvrrp failover` and `pyvrrp resume`
 - `drain_command`: both with `--drain`; the drain then continues in `extensions.director_drain`
 - `drain_timeout`: a drain at a stop and before a preemption
+- `gateway_probe`: returns from a gateway that does not forward. Like the test, it uses `forwarding`, `new_master` and
+  `way_back`
 - `auto_resume`: ends the maintenance if only this director can serve
 - `last_resort`: hands over again after this director has been master as a last resort
 

@@ -57,7 +57,8 @@ class Outcome(Enum):
     TAKEN_OVER = "taken over"
     """Another director is master."""
     RETURNED = "returned"
-    """No other director took over: this one is master again, and the command has no further effect."""
+    """No other director took over, or it does not forward: this one is master again, and the command has no further
+    effect."""
     NO_MASTER = "no master"
     """--force: no other director took over."""
     INACTIVE = "inactive"

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.drain.machines import connect_timeout, describe_action
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION, describe_count
@@ -18,6 +18,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.extensions.director_drain.requirements import unmet_requirement
 from pyvrrp.extensions.director_drain.survey import backup_actions, check_instances
 from pyvrrp.extensions.failover import command as failover
+from pyvrrp.extensions.failover import gateway_probe
 from pyvrrp.extensions.local_services import stored_data
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.kernel.timer import monotonic
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
     from pyvrrp.core.drain.machines import NewMaster, OldMaster
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.extensions.director_drain.drains import Drains
-    from pyvrrp.extensions.services import Services
+    from pyvrrp.extensions.running_daemon import Daemon
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.observe.codec import JSON
     from pyvrrp.supervision.reload.running_config import RunningConfig
@@ -41,13 +42,6 @@ _POLL_SECONDS: Final = 0.1
 _RECOVERY_SECONDS: Final = 10.0
 """How long `resume` waits for trackers. The operator may have started a service a moment ago."""
 _RETRY_SECONDS: Final = 0.5
-
-
-class Daemon(Protocol):
-    """What a drain needs of the supervisor."""
-
-    running: RunningConfig
-    services: Services
 
 
 def read_duration(arguments: Mapping[str, JSON]) -> Micros:
@@ -176,7 +170,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     await stored_data.check_this_director(daemon.running.config, arguments, stored_data.DRAIN)
     instances, states = await _find(daemon.running, name)
     if all(state.state != "MASTER" for state in states):  # a second command follows the drain of the first one
-        result = await failover.run(daemon.running, arguments)
+        result = await gateway_probe.hand_over(daemon, arguments)
         assert isinstance(result, dict)
         link = daemon.services.link
         return {**result, "drain": None if link is None else link.drains.find_own(name)}
@@ -186,7 +180,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     with refusing():
         drain = await drains.hand_over(instances, duration, force=arguments.get("force") is True)
     try:
-        result = await failover.run(daemon.running, arguments)
+        result = await gateway_probe.hand_over(daemon, arguments)
     except BaseException:
         drains.abort(drain, "the handover has failed")
         raise

@@ -16,6 +16,7 @@ from pyvrrp.core.notes import Kind, Level
 from pyvrrp.extensions.failover import command as failover
 from pyvrrp.extensions.failover.drain_timeout.decisions import States, longest_preparation
 from pyvrrp.extensions.failover.drain_timeout.groups import MAX_SEPARATE, Group, all_groups, merged
+from pyvrrp.extensions.failover.gateway_probe import GatewayProbe
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.control import BadRequestError
@@ -160,6 +161,7 @@ class LastResort:
             cause = "because pyvrrp failover is still in effect"
             self._log(group, Level.NOTICE, f"handing over to {backups[group.name].address} again, {cause}")
         instances, began = [instance for group in groups for instance in group.instances], monotonic()
+        probes = [await GatewayProbe.prepare(self._daemon, group.name, group.instances) for group in groups]
         await failover.resign_again(self._running, [instance.name for instance in instances])
         await failover.wait_for_master(self._running, instances, forced=False)
         states = {state.name: state for state in await self._running.workers.read_instances()}
@@ -169,6 +171,8 @@ class LastResort:
             if has_failed:
                 advice = "Check it with pyvrrp doctor, and then run pyvrrp failover here again"
                 self._log(group, Level.WARNING, f"{backup.address} did not take over. {advice}")
+        moved = (probe for group, probe in zip(groups, probes, strict=True) if not group.is_master(states))
+        await asyncio.gather(*(probe.run() for probe in moved if probe is not None))
 
     def _log(self, group: Group, level: Level, text: str) -> None:
         self._daemon.log(level, f"({group.title}) {text}")

@@ -4,7 +4,6 @@
 |---|---|
 | the course of a test; whether it has passed | `testing`, `verdicts` |
 | asking the default gateway where it sends the VIPs | `gateway` |
-| asking whether the new master of a gateway forwards | `forwarding` |
-| what the new master reports about itself; waiting for its units of run_unit | `new_master`, `units` |
+| waiting for the new master's units of run_unit | `units` |
 | --check, whose command the client runs | `checks` |
 """

@@ -13,25 +13,23 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from shlex import quote
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Membership
-from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, handover_time
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.extensions.failover import command as failover
 from pyvrrp.extensions.failover import drain_command as failover_drain
+from pyvrrp.extensions.failover.forwarding import ForwardingTest
+from pyvrrp.extensions.failover.new_master import NewMaster
+from pyvrrp.extensions.failover.way_back import RETURN_SECONDS, WayBack, cannot_preempt, new_problem
 from pyvrrp.extensions.failover_test.checks import CallerSilentError, Check
-from pyvrrp.extensions.failover_test.forwarding import ForwardingTest
 from pyvrrp.extensions.failover_test.gateway import GatewayTest, add_result
-from pyvrrp.extensions.failover_test.new_master import NewMaster
 from pyvrrp.extensions.failover_test.units import UnitsOutcome, units_of, watch_units
-from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, add_units, add_untested_data, conclude, new_problem
+from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, add_units, add_untested_data, conclude
 from pyvrrp.extensions.local_services import stored_data
 from pyvrrp.extensions.local_services.port_survey import Survey, read_ipvs_table
 from pyvrrp.model.config import Config
-from pyvrrp.model.vrrp import Failover
-from pyvrrp.net import OWNER_PRIORITY
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.failover_report import (
@@ -49,14 +47,12 @@ from pyvrrp.reachability.local import watch_check
 from pyvrrp.reachability.vips import MAX_PORTS
 from pyvrrp.sentences import listing
 from pyvrrp.supervision.command_names import members_of
-from pyvrrp.supervision.reload.overrides import apply_failover, renamed_failovers
 from pyvrrp.time_units import Micros, seconds
 
 if TYPE_CHECKING:
-    from pyvrrp.extensions.services import Services
+    from pyvrrp.extensions.running_daemon import Daemon
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.observe.codec import JSON
-    from pyvrrp.supervision.events.history import History
     from pyvrrp.supervision.reload.running_config import RunningConfig
 
 _STAY_SECONDS: Final = 3.0
@@ -69,17 +65,6 @@ _PEER_SECONDS: Final = 3.0
 """How long a connected director may take to accept a question."""
 _RECONNECT_SECONDS: Final = 8.0
 """How long it may take after the handover, when the directors connect again."""
-_RETURN_SECONDS: Final = 30.0
-"""How long this director tries to take the addresses back."""
-_MAX_SETTLE_SECONDS: Final = 30.0
-
-
-class Daemon(Protocol):
-    """What a test needs of the supervisor."""
-
-    running: RunningConfig
-    history: History
-    services: Services
 
 
 async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
@@ -178,8 +163,7 @@ class FailoverTest:
         self._before: list[InstanceSnapshot] = []
         """The states before the handover."""
         self._is_handed_over = False
-        self._takes_back = 0
-        """The value for `VrrpInstance.takes_back`."""
+        self._way_back = WayBack(self._running, instances)
         self._survey: Survey | None = None
         self._gateway = GatewayTest(self._running.config, ())
         self._gateway_seconds = _STAY_SECONDS
@@ -192,20 +176,8 @@ class FailoverTest:
         self.task = self._loop.create_task(self._run())
 
     def apply(self, config: Config) -> Config:
-        """The configuration during the test. A reload may have renamed the instances, or changed their sync group."""
-        if not self._is_handed_over:
-            return config
-        tested: JSON = {instance.name: Failover.ON.value for instance in self._instances}
-        held = apply_failover(
-            config, {**renamed_failovers(tested, Config(vrrp_instances=tuple(self._instances)), config)}
-        )
-        if not self._takes_back:
-            return held
-        instances = (
-            instance if instance.failover is other.failover else replace(instance, takes_back=self._takes_back)
-            for instance, other in zip(config.vrrp_instances, held.vrrp_instances, strict=True)
-        )
-        return replace(config, vrrp_instances=tuple(instances))
+        """The configuration during the test."""
+        return self._way_back.apply(config) if self._is_handed_over else config
 
     def interrupt(self, reason: str) -> None:
         """Take the addresses back now."""
@@ -475,7 +447,7 @@ class FailoverTest:
     async def _wait_for_election(self) -> None:
         """This director may still have the higher priority. It can claim the VIPs only after it has preempted."""
         takeover_seconds = seconds(max(instance.longest_takeover for instance in self._instances))
-        end = self._loop.time() + min(takeover_seconds + _SHORT_WAIT_SECONDS, _RETURN_SECONDS)
+        end = self._loop.time() + min(takeover_seconds + _SHORT_WAIT_SECONDS, RETURN_SECONDS)
         while self._loop.time() < end:
             states = await self._states()
             if all(state.is_master for state in states) or all(map(_stays_backup, states)):
@@ -504,46 +476,12 @@ class FailoverTest:
         return problem
 
     async def _preempt(self) -> str:
-        """Preempt the other director. Returns a problem of this director as soon as there is one.
-
-        It advertises 255 until the other one has yielded, if that one's priority is not lower. It also does so if none
-        was heard: one may have taken over whose advertisements do not arrive here.
-        """
+        """Preempt the other director. Returns a problem of this director as soon as there is one."""
         if self._drains is not None and all(map(failover.follows_master, await self._states())):
             await self._drains.take_back(self._instances)
-        self._takes_back = OWNER_PRIORITY if self._report.master is None else LOWEST_PRIORITY
-        await self._running.reapply()
-        end, since = self._loop.time() + _RETURN_SECONDS, None
-        while (now := self._loop.time()) < end or since is not None:
-            states = await self._states()
-            if problem := new_problem(self._before, states):
-                return problem
-            if states and all(state.is_master for state in states):
-                since = since or now
-                if now - since >= self._settle_seconds():
-                    self._report = replace(self._report, is_back=True)
-                    break
-            else:
-                since = None
-                if not any(instance.takes_back for instance in self._running.config.vrrp_instances):
-                    break  # a reload has removed them
-            if self._takes_back != OWNER_PRIORITY and any(map(_cannot_preempt, states)):
-                self._takes_back = OWNER_PRIORITY
-                await self._running.reapply()
-            await asyncio.sleep(_POLL_SECONDS)
-        return ""
-
-    def _settle_seconds(self) -> float:
-        """How long the instances must be master before they get their usual priority again."""
-        settle = max(handover_time(instance.version, instance.advert_int) for instance in self._instances)
-        if self._takes_back != OWNER_PRIORITY:
-            return seconds(settle)
-        # An advertisement can be lost. And a script with a weight may depend on which director is master.
-        settle = max(instance.longest_takeover for instance in self._instances)
-        weighted = {track.name for instance in self._instances for _, track in instance.tracked if track.weight}
-        scripts = (script for script in self._running.config.vrrp_scripts if script.name in weighted)
-        change = max((script.interval * (max(script.rise, script.fall) + 1) for script in scripts), default=0)
-        return min(seconds(settle + change), _MAX_SETTLE_SECONDS)
+        result = await self._way_back.preempt(self._before, has_heard_master=self._report.master is not None)
+        self._report = replace(self._report, is_back=result.is_back)
+        return result.problem
 
     async def _examine_again(self) -> None:
         """Notify scripts may have stopped the services of this director, and must start them again."""
@@ -579,12 +517,8 @@ class FailoverTest:
         self._end_with(Ending.FAILED, "; ".join(filter(None, (self._report.reason, reason))))
 
 
-def _cannot_preempt(state: InstanceSnapshot) -> bool:
-    return state.state == "BACKUP" and (state.master_priority or 0) >= state.effective_priority
-
-
 def _stays_backup(state: InstanceSnapshot) -> bool:
-    return state.state == "FAULT" or _cannot_preempt(state) or (state.state == "BACKUP" and not state.preempt)
+    return state.state == "FAULT" or cannot_preempt(state) or (state.state == "BACKUP" and not state.preempt)
 
 
 def _gap(before: InstanceSnapshot, after: InstanceSnapshot) -> Micros:

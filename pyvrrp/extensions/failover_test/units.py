@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from pyvrrp.sentences import listing
 
 if TYPE_CHECKING:
-    from pyvrrp.extensions.failover_test.new_master import NewMaster
+    from pyvrrp.extensions.failover.new_master import NewMaster
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.observe.others import OtherUnit

@@ -6,11 +6,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.extensions.failover_test.units import UnitsOutcome
-from pyvrrp.net import OWNER_PRIORITY, Address
+from pyvrrp.net import Address
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows
-from pyvrrp.observe.others import describe_failures, fault
 from pyvrrp.reachability.answers import ARP_LIMIT, PARTLY_TESTED, VipPort
 from pyvrrp.sentences import listing
 
@@ -106,34 +104,3 @@ def add_untested_data(report: Report, programs: Sequence[str]) -> Report:
 def _select_rows(rows: Iterable[PortRow], places: Iterable[VipPort]) -> list[PortRow]:
     wanted = {(str(address), str(port)) for address, port in places}
     return [row for row in rows if (row.address, row.port) in wanted]
-
-
-def new_problem(before: Sequence[InstanceSnapshot], now: Sequence[InstanceSnapshot]) -> str:
-    """Say why the instances are less healthy than before the handover; empty if they are not.
-
-    A reload may have renamed them, so they are compared as a whole.
-    """
-    known = {(tracker.title, tracker.failure) for state in before for tracker in state.failed_trackers}
-    failed = {
-        tracker.title: tracker
-        for state in now
-        for tracker in state.failed_trackers
-        if (tracker.title, tracker.failure) not in known
-    }
-    if failed:
-        return describe_failures(list(failed.values()), "here")
-    for state in now:
-        if state.state == "FAULT":
-            return f"this director has a fault ({fault(state, trackers=True)})"
-        if state.gives_way not in ("", Cause.FAILOVER):
-            return f"{state.gives_way} here"
-    # While the test sets the priority, it does not show the weights.
-    has_weights = all(not state.gives_way and state.effective_priority != OWNER_PRIORITY for state in now)
-    if has_weights and len(now) == len(before) and _weights(now) < _weights(before):
-        return "a tracker has lowered the priority of this director"
-    return ""
-
-
-def _weights(states: Sequence[InstanceSnapshot]) -> int:
-    """Add up what the trackers add to the configured priorities."""
-    return sum(weight for state in states for _, weight in state.priority_sum[1:])

@@ -228,6 +228,44 @@ def test_a_backup_that_does_not_forward_is_refused_until_a_service_shows_a_proxy
     assert status == 0, output
 
 
+@pytest.mark.parametrize(
+    ("more", "sysctl", "version"),
+    [
+        pytest.param("keep_connections\nnotify_master {script}", FORWARD_4, 4, id="in doubt"),
+        pytest.param("", FORWARD_6, 6, id="not connected", marks=pytest.mark.release),
+    ],
+)
+def test_a_plain_failover_returns_from_a_gateway_that_does_not_forward(
+    lab: Lab, run: Run, tmp_path: Path, more: str, sysctl: str, version: int
+) -> None:
+    """With nopreempt, the VIPs would not return by themselves."""
+    script, helper = tmp_path / "takeover", tmp_path / "helper"
+    script.write_text(f"#!/bin/sh\n{helper}\n")
+    helper.write_text("#!/bin/sh\n")
+    for program in (script, helper):
+        program.chmod(0o755)
+    start(lab, f"nopreempt\n{more.format(script=script)}\n{TWO_SIDES}")
+    lab.hosts["d2"].set_sysctls(f"{sysctl}=0")
+    if more:
+        until_reported(lab, (6,))
+    status, output = run(failover)
+    assert status == 1, output
+    assert f"192.0.2.2 took over VI_1, but does not forward IPv{version}" in " ".join(output.split())
+    lab.until(lambda: lab.holders() == ["d1"], what="d1 has the VIP again")
+    state = lab.daemons["d1"].instance("VI_1")
+    assert (state["failover"], state["effective_priority"]) == ("off", 150)
+
+    if more:
+        helper.write_text(f"#!/bin/sh\necho 1 > /proc/sys/{sysctl.replace('.', '/')}\n")
+        lab.until(lambda: outlook(lab) is Outlook.SERVED, what="the directors are connected again")
+    else:
+        lab.hosts["d2"].set_sysctls(f"{sysctl}=1")
+    status, output = run(failover)
+    assert status == 0, output
+    assert lab.holders() == ["d2"]
+    assert lab.daemons["d1"].instance("VI_1")["stats"]["become_master"] == state["stats"]["become_master"]
+
+
 @pytest.mark.release
 def test_the_probe_only_reports_what_a_pair_with_one_vip_lacks(lab: Lab, run: Run) -> None:
     with client_traffic(lab):

@@ -18,7 +18,8 @@ import pytest
 from pyvrrp.cli.failover_report import print_report
 from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
-from pyvrrp.extensions.failover_test import forwarding, testing
+from pyvrrp.extensions.failover import forwarding
+from pyvrrp.extensions.failover_test import testing
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict

@@ -13,8 +13,9 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.core.lvs.ipvs_table import Destination, Service, Table
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
+from pyvrrp.extensions.failover.way_back import new_problem
 from pyvrrp.extensions.failover_test.testing import FailoverTest
-from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, add_untested_data, conclude, new_problem
+from pyvrrp.extensions.failover_test.verdicts import CheckOutcome, add_untested_data, conclude
 from pyvrrp.extensions.local_services import port_survey as failover_ports
 from pyvrrp.extensions.local_services.port_survey import Observed
 from pyvrrp.model.config import Config

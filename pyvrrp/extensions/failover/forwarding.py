@@ -1,4 +1,4 @@
-"""Tests during a failover test whether the new master of a gateway forwards what this director forwards.
+"""Tests after a handover whether the new master of a gateway forwards what this director forwards.
 
 Silence fails the test only if no firewall seems to be the cause, or if the new master reports that it does not forward.
 If the directors may be no gateway, the test asks too, but only reports the answer.
@@ -19,7 +19,7 @@ from pyvrrp.runtime.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.site.gateways import GatewayLikelihood, forwarded_versions, name_versions, read_forwarding, read_gateways
 
 if TYPE_CHECKING:
-    from pyvrrp.extensions.failover_test.new_master import NewMaster
+    from pyvrrp.extensions.failover.new_master import NewMaster
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.net import Address
@@ -52,8 +52,8 @@ class ForwardingTest:
         self._is_gateway = False
         self._with_default_route: set[int] = set()
 
-    async def ask_before(self) -> None:
-        """Find out what this director forwards for its clients."""
+    async def ask_before(self, *, with_routes: bool = True) -> None:
+        """Find out what this director forwards for its clients. `with_routes`: also compare the default routes."""
         read = cache(LinuxSysctls().read)
         settings = (read_forwarding(instance, read) for instance in self._instances)
         versions = sorted({version for found in settings for version in forwarded_versions(found)})
@@ -65,7 +65,7 @@ class ForwardingTest:
         probed_from = GatewayLikelihood.MAYBE if self._config.virtual_servers else GatewayLikelihood.UNLIKELY
         if gateway >= probed_from or not self._has_ports:
             self._versions = versions
-        for version in self._versions if self._is_gateway else ():
+        for version in self._versions if self._is_gateway and with_routes else ():
             if await _has_default_route(self._vips_of(version), self._config.vips):
                 self._with_default_route.add(version)
 

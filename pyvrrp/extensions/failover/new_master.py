@@ -1,4 +1,4 @@
-"""What the new master reports about itself during a failover test, if the directors have `keep_connections`."""
+"""What the new master reports about itself after a handover, if the directors have `keep_connections`."""
 
 from __future__ import annotations
 
