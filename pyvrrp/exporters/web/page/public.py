@@ -42,7 +42,7 @@ _TABLE: Final = {
     "InstanceSnapshot": (
         "name state interface vmac sync_group source_address master_address master_lacks failover gives_way faults"
         " warnings lost_devices unit_checks last_reject last_reject_source last_reject_counter second_master"
-        " second_master_address second_master_reason"
+        " second_master_address second_master_reason replica_checks"
     ),
     "InstanceTracker": "kind name failure",
     "InternetSnapshot": "instance device address router problem",
@@ -56,12 +56,15 @@ _TABLE: Final = {
     "PoolTrackerSnapshot": "detail",
     "RealServerSnapshot": "address forwarding",
     "RemoteSnapshot": "state diagnostic",
+    "ResetServer": "address reason",
     "ResetsSnapshot": "instance problem",
     "RouteSnapshot": "daemon sent problem",
     "RoutingSnapshot": "text",
     "SeenPriority": "address",
+    "ServerChangeSnapshot": "server virtual_server",
     "SessionSnapshot": "name neighbor source state reason diagnostic last_reject refused",
     "Stranger": "source addresses",
+    "TableSnapshot": "name sysctl warning",
     "TrackerSnapshot": "kind name state detail",
     "Transition": "instance old new peer",
     "UnitSnapshot": "owner unit text",
