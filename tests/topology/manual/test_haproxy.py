@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.topology.helpers.lab import URGENT
-from tests.topology.helpers.machines import Machines, commands, replacing, start_readme_pair
+from tests.topology.helpers.machines import Machines, commands, replacing, start_readme_pair, stop_second_director
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
@@ -92,7 +92,7 @@ def page_for(service: str) -> str:
 def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     page, _, maintenance = page_for(service).partition("## Maintenance")
     places = {"the first": [FIRST], "each": [FIRST, SECOND], "the master": [FIRST], "a client": [CLIENT]}
-    places |= {"the second": [SECOND], "the same": [FIRST]}
+    places |= {"the same": [FIRST]}
     *steps, (_, test), (_, request) = commands(page, places)
     preparation, (_, drain), (_, soft_stop), (_, back) = commands(maintenance, places)
     reload, stop, start, failover, resume = re.findall(r"^\| `(.*?)`", page, re.MULTILINE)
@@ -122,6 +122,7 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
 
     if service == "haproxy":  # with nginx, the machines are new
         start_readme_pair(machines)
+        stop_second_director(machines, PAGE)
         steps = [(where, replacing(block)) for where, block in steps]
     for where, block in steps:
         machines.play(where, block)
