@@ -37,7 +37,7 @@ KNOWN = {
     r"\w+ script \S+: Max realtime timeout": "What scripts inherit (2.2.7)",
     r"pyvrrpd script \S+: variable VRRP_(CAUSE|OLD_STATE)=": "Environment of an instance's notify scripts",
 }
-"""All differences that remain: a pattern for the lines of `differences`, and its row in docs/compatibility.md."""
+"""All remaining differences: a pattern for the lines of `differences`, and its row in docs/reference/differences.md."""
 
 _PROBE = """#!/bin/sh
 # Describes its own process in a file whose name is its arguments.

@@ -1,7 +1,7 @@
 """Damaged configurations: the exit status of `-t`, and the instances and virtual servers, must be those of keepalived.
 
 PYVRRP_MUTATIONS sets the number (default 300), PYVRRP_SEED selects others. Intended differences are in KNOWN, with the
-reason, and in docs/compatibility.md.
+reason, and in docs/reference/differences.md.
 """
 
 from __future__ import annotations

@@ -32,7 +32,7 @@ def daemons(tmp_path: Path) -> Iterator[Pair]:
 
 
 def compare(daemons: Pair, step: str, *, new: str, old: str = "", differs: Collection[str] = ()) -> None:
-    """`differs`: the FIFOs for which keepalived may have more than one reader (docs/compatibility.md)."""
+    """`differs`: the FIFOs for which keepalived may have more than one reader (docs/reference/differences.md)."""
     theirs, ours = daemons
     until_ages(theirs, step, new=new, old=old, ignored=differs)
     until_ages(ours, step, new=new, old=old)

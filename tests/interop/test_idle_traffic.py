@@ -1,4 +1,4 @@
-"""All that an idle master and an idle backup send, compared with keepalived. docs/compatibility.md lists the rest."""
+"""All that an idle master and an idle backup send, compared with keepalived. The manual lists the differences."""
 
 from __future__ import annotations
 

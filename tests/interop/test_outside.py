@@ -261,5 +261,5 @@ def test_master_backup_and_stop_look_the_same(directors: tuple[WatchedHost, Watc
 
 
 def test_each_known_difference_is_in_the_manual() -> None:
-    manual = (Path(__file__).parents[2] / "docs/compatibility.md").read_text()
+    manual = (Path(__file__).parents[2] / "docs/reference/differences.md").read_text()
     assert [row for row in KNOWN.values() if f"\n| {row} |" not in manual] == []

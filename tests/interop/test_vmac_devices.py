@@ -49,7 +49,7 @@ def devices(lab: Lab) -> set[str]:
 
 
 def corrected(theirs: set[str]) -> set[str]:
-    """What keepalived has, with the differences of docs/compatibility.md."""
+    """What keepalived has, with the differences of docs/reference/differences.md."""
     found = {re.sub(r"^(vrrp\S+ arp_ignore) 0", r"\1 1", line) for line in theirs}
     for vrid, (_, device, keywords) in enumerate(COMBINATIONS, start=1):
         if ":" in device and any(keywords):  # IPv4 and IPv6 share the device on eth1

@@ -2,7 +2,7 @@
 
 The tables are compared after the start, after the failure of a server, after a reload, after the return of the server
 and after the stop. Errors of keepalived 2.2.7 (groups that move, thresholds that the
-kernel refused) are in docs/compatibility.md and are not tested here.
+kernel refused) are in docs/reference/differences.md and are not tested here.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 sudo .venv/bin/python -m tests.chaos.reloads.route_programs --steps 100 keepalived OTHER_RELEASE/bin/pyvrrpd
 
 Each program has a machine of its own. The run fails if pyvrrpd breaks a rule of `Machine.problems`. Differences between
-the programs are only listed, because docs/compatibility.md has intended ones.
+the programs are only listed, because docs/reference/differences.md has intended ones.
 """
 
 from __future__ import annotations

@@ -117,7 +117,7 @@ class EmbeddedDaemon:
             with contextlib.suppress(OSError, ValueError):
                 process = Path(f"/proc/{self.pid(role)}")
                 parent = int((process / "stat").read_text().rpartition(") ")[2].split()[1])
-                # docs/compatibility.md has a row for the null bytes at the end.
+                # docs/reference/differences.md has a row for the null bytes at the end.
                 words = (process / "cmdline").read_text().rstrip("\0")
                 found[role] = {
                     "name": (process / "comm").read_text(),

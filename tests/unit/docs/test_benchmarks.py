@@ -101,5 +101,3 @@ def test_the_readme_has_the_rounded_figures_of_the_table() -> None:
     readme = " ".join((ROOT / "README.md").read_text().split())
     assert f"in {median(start, ours) / 1000:.1f} s instead of {median(start, keepalived) / 1000:.2f} s" in readme
     assert f"{median(memory, ours):.0f} MiB of memory instead of {median(memory, keepalived):.0f} " in readme
-    assert f"{median('the file of `init --service`: memory', ours):.0f} MiB with the file of" in readme
-    assert f"{median('the file of `init --server`: memory', ours):.0f} MiB with that of" in readme

@@ -27,7 +27,7 @@ def test_rule(text: str, words: list[str]) -> None:
     assert first_words(text.replace("\n", "\r\n") + "\r\n") == words
 
 
-# keepalived 2.2.7 does otherwise here; docs/compatibility.md says why we do not.
+# keepalived 2.2.7 does otherwise here; docs/reference/differences.md says why we do not.
 @pytest.mark.parametrize(
     ("text", "words"),
     [
