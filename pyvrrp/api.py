@@ -517,8 +517,14 @@ def restart(*, plan: bool = False, socket: StrPath | None = None, netns: str | N
 def command(name: str, /, *, socket: StrPath | None = None, netns: str | None = None, **arguments: Any) -> Any:
     """Run a command by its name on the control socket, and return its result as JSON values. Prefer the functions.
 
-    docs/api.md lists the names and arguments. A failover that nobody takes over and a refused reload raise no error
-    here: read `outcome` and `applied` in the result.
+    - `failover`, `resume`: `name`, `drain`, `force`, and `**{"allow-database": True}`
+    - `drain`, `undrain`: `server` and `**{"from": VIRTUAL_SERVER}`, or `director`. `drain` also takes `force`, or
+      `**{"unless-last": True}`, with which the result has a `refusal` if nothing was drained
+    - `server`: `action` (`add`, `remove` or `weight`), `server`, `virtual_server`, `weight`, `save`
+    - `reload`: `plan`, `previous`
+
+    A failover that nobody takes over and a refused reload raise no error here: read `outcome` and `applied` in the
+    result.
     """
     if name == "failover-test" and arguments.get("check") is not None:
         raise RefusedError("only the function failover_test can run a check. Nothing was changed")
