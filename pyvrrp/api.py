@@ -439,12 +439,12 @@ def add_server(
     server: str,
     *,
     virtual_server: str,
-    weight: int | None = None,
+    weight: int | None = 1,
     save: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> ServerResult:
-    """Add the real server ``ADDRESS:PORT`` to a virtual server. The default weight is that in the file, or 1.
+    """Add the real server ``ADDRESS:PORT`` to a virtual server. `weight=None` takes that in the file, or 1.
 
     Each change of a server lasts until the file changes the servers of its pool. `save` writes it into a file.
     """

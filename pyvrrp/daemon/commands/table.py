@@ -1,7 +1,7 @@
 """The table of the socket's commands. A row is a function with `@_command`.
 
 It imports the module that does the work, so that the daemon loads only the commands that it runs, and calls it, so that
-mypy checks the call. Never remove an argument: released clients send all of them.
+mypy checks the call. Keep each argument that a client of the last release sends.
 """
 
 from __future__ import annotations

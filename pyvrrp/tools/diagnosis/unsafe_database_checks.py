@@ -95,7 +95,7 @@ def _vips(case: Case, script: VrrpScript) -> list[str]:
 
 def _beside_patroni(case: Case, script: VrrpScript, configured: ConfiguredCheck) -> Iterator[ConfigProblem]:
     ports = {socket.port for socket in listeners_of(case, PATRONI) if _belongs_to(socket, PATRONI)}
-    is_for_patroni = script.name.startswith("patroni")  # as `pyvrrp init --service patroni` named it in 0.14.0
+    is_for_patroni = script.name.startswith("patroni")  # as in the files of `pyvrrp init --service patroni`
     if not ports and not is_for_patroni:
         return
     message = f"vrrp_script {script.name} asks PostgreSQL, but not Patroni"

@@ -59,7 +59,7 @@ assert api.remove_server(OLD).alone == ()
 assert {address: real.weight for address, real in servers().items()} == {NEW: 7}
 assert api.reload(plan=True).changes == ()
 assert api.reload().applied and list(servers()) == [NEW]
-api.add_server(OLD, virtual_server=VIP)
+api.add_server(OLD, virtual_server=VIP, weight=None)
 api.drain(OLD)
 with pytest.raises(api.RefusedError, match="it is the last server"):
     api.drain(NEW)
