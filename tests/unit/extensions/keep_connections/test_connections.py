@@ -842,9 +842,9 @@ def test_a_master_ends_without_a_traceback(caplog: pytest.LogCaptureFixture) -> 
 
 
 READ_AS_THE_HELPER = """import json, sys
-from pyvrrp.daemon.connections.place import HelperSettings
+from pyvrrp.daemon.connections.place import DirectorPlace
 from pyvrrp.observe.codec import from_json
-print(from_json(HelperSettings, json.load(sys.stdin), lenient=True).is_balancer)
+print(from_json(DirectorPlace, json.load(sys.stdin), lenient=True).is_balancer)
 """
 
 
