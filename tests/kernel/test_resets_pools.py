@@ -71,7 +71,7 @@ def test_a_short_silence_keeps_the_connections_and_a_reboot_or_a_removal_ends_th
         for name in ("rs1", "rs2"):
             bed.set_cable(name, up=True)
         bed.until_reset(ipv4.pop("rs2"), ipv6.pop("rs2"), ipv6.pop("rs3"))
-        assert [ask(client) for client in (*ipv4.values(), *ipv6.values())] == ["rs1", "rs3", "rs1"]
+        assert [ask(client) for client in (ipv4["rs1"], ipv4["rs3"], ipv6["rs1"])] == ["rs1", "rs3", "rs1"]
 
 
 @pytest.mark.parametrize("more", ["inhibit_on_failure", release("inhibit_on_failure\nfail_open")])

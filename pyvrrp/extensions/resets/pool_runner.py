@@ -24,7 +24,6 @@ from pyvrrp.extensions.resets.sender import Sender, send_tickles
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.neighbor import SignsOfLife
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json_text
@@ -34,10 +33,11 @@ from pyvrrp.time_units import MILLISECOND, MINUTE, SECOND, Micros, seconds
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import FourTuple
 
-_TABLE: Final = Throttle(factor=50, maximum=30.0)
-_LISTING: Final = Throttle(factor=200, minimum=2.0, maximum=60.0)
-_URGENT_LISTING: Final = Throttle(factor=10, maximum=5.0)
-"""After a change of the table."""
+_PAUSE_PER_SERVER: Final[Micros] = MILLISECOND
+"""Between two readings of the table. The pauses depend on sizes, because those from CPU time delay a busy machine."""
+_PAUSE_PER_CONNECTION, _URGENT_PAUSE_PER_CONNECTION = 100, 5
+"""Microseconds between two listings of the connections, usually and after a change of the table."""
+_MIN_LISTING_PAUSE: Final[Micros] = 2 * SECOND
 _REFUSALS_AT_ONCE: Final = 1000
 _REFUSAL_TIME: Final[Micros] = 100 * MILLISECOND
 """A thread of the kernel replaces the entries. The answer to an earlier tickle would go to the dead server."""
@@ -61,8 +61,6 @@ class PoolRunner:
         self._servers = DeadServers()
         self._recount = Recount(monotonic() if tracker.has_uncounted_copies else None)
         self._look_at = self._table_at = self._listed_at = 0
-        self._listing_seconds = 0.0
-        """The CPU time of the last listing of the connections."""
         self._must_list = True
         self._condemned: deque[tuple[bytes, _Cause]] = deque()
         """The records whose entries must be replaced."""
@@ -133,9 +131,8 @@ class PoolRunner:
 
     def _list_connections(self, at: Micros) -> dict[ipvs.Route, list[bytes]]:
         """Return the records of the TCP connections to the VIPs of this master."""
-        timer = CpuTimer()
         routes = ipvs.by_route(entry.record for entry in self._tracker.connections.established_entries)
-        self._listed_at, self._listing_seconds = at, timer.seconds()
+        self._listed_at = at
         return {
             route: records
             for route, records in routes.items()
@@ -159,15 +156,18 @@ class PoolRunner:
     def _look(self, at: Micros) -> None:
         servers = self._servers
         if at >= self._table_at:
-            timer = CpuTimer()
             with self._problems.attempt(_READ):
-                self._must_list |= servers.note_table(at, _read_table())
-            self._table_at = at + round(_TABLE.pause(timer.seconds()) * SECOND)
+                table, size = _read_table()
+                self._must_list |= servers.note_table(at, table)
+                self._table_at = at + size * _PAUSE_PER_SERVER
         if _READ in self._problems:  # nothing is reset without facts
             return
         may_find_more = not servers.is_all_well or not self._tracker.is_complete
-        pause = (_URGENT_LISTING if self._must_list else _LISTING).pause(self._listing_seconds)
-        if (self._must_list or may_find_more) and seconds(at - self._listed_at) >= pause:
+        count = self._tracker.connections.established
+        pause = max(count * _PAUSE_PER_CONNECTION, _MIN_LISTING_PAUSE)
+        if self._must_list:
+            pause = count * _URGENT_PAUSE_PER_CONNECTION
+        if (self._must_list or may_find_more) and at - self._listed_at >= pause:
             servers.note_connections(self._list_connections(at))
             self._must_list = False
         with self._problems.attempt(_ASK):
@@ -180,7 +180,7 @@ class PoolRunner:
 
     def _condemn(self, at: Micros, broken: dict[ipvs.Route, Standing]) -> None:
         """The table may be some seconds old, and a server that has returned to it gets new connections."""
-        table, routes = _read_table(), self._list_connections(at)
+        (table, _), routes = _read_table(), self._list_connections(at)
         self._servers.note_table(at, table)
         self._must_list = True
         for route, standing in broken.items():
@@ -270,13 +270,15 @@ def _flow(record: bytes) -> FourTuple:
     return FourTuple(*ipvs.client_and_vip(record))
 
 
-def _read_table() -> Table:
-    """Raises KernelError."""
+def _read_table() -> tuple[Table, int]:
+    """Return the TCP pools, and the number of all entries that were read. Raises KernelError."""
     if not ipvs_connections.is_loaded():
-        return {}
+        return {}, 0
     table: dict[Service, dict[Server, bool]] = {}
+    size = 0
     with closing(LinuxIpvs()) as kernel:
         for key, (_, servers) in kernel.table().items():
+            size += 1 + len(servers)
             if key.endpoint is None:
                 service = Service(mark=key.fwmark)
             elif key.protocol == IPPROTO_TCP:
@@ -285,4 +287,4 @@ def _read_table() -> Table:
                 continue
             weights = {Server(real.address.packed, real.port): entry.weight > 0 for real, entry in servers.items()}
             table.setdefault(service, {}).update(weights)  # a mark can have a service for each IP version
-    return table
+    return table, size

@@ -126,9 +126,12 @@ class DeadServers:
             watch.was_drained |= route.server in self.drained
             watch.was_removed |= standing is Standing.REMOVED
             watch.has_failed |= standing is Standing.WEIGHTLESS
-            if not is_gone or not any(ages.get(witness, math.inf) < _WITNESS_TIME for witness in watch.witnesses):
+            has_witness = any(ages.get(witness, math.inf) < _WITNESS_TIME for witness in watch.witnesses)
+            # After a stall of this process, a witness may only not have been asked yet.
+            is_cut_off = not has_witness and all(witness in self._silence for witness in watch.witnesses)
+            if not is_gone or is_cut_off:
                 watch.overdue = 0
-            elif standing is Standing.REMOVED or route.server in ages:
+            elif has_witness and (standing is Standing.REMOVED or route.server in ages):
                 watch.overdue += step
             if watch.overdue >= PATIENCE:
                 decisions.broken[route], watch.overdue = standing, 0

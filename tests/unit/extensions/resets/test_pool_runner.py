@@ -47,14 +47,13 @@ class Master:
         self.ages = {FIRST: 0.0, OTHER: 0.0}
         self.kernel = kernel = Mock(**{"sender.send.return_value": {}, "send_tickles.return_value": {}})
         kernel.signs.read_ages = lambda: self.ages
-        kernel.read_table.side_effect = lambda: {Service(VIP, 80): dict(self.servers)}
+        kernel.read_table.side_effect = lambda: ({Service(VIP, 80): dict(self.servers)}, 3)
         monkeypatch.setattr(pool_runner, "_read_table", kernel.read_table)
         monkeypatch.setattr(pool_runner, "Sender", lambda: kernel.sender)
         monkeypatch.setattr(pool_runner, "send_tickles", kernel.send_tickles)
         monkeypatch.setattr(pool_runner, "send", kernel.tell_supervisor)
         monkeypatch.setattr(pool_runner, "start_task", lambda work: work.close() or Mock())
         monkeypatch.setattr(pool_runner, "monotonic", lambda: self.at)
-        monkeypatch.setattr(pool_runner, "CpuTimer", lambda: Mock(seconds=float))
         monkeypatch.setattr(pool_runner, "SignsOfLife", lambda _: kernel.signs)
         monkeypatch.setattr(pool_runner.ipvs_connections, "Receiver", lambda: kernel.receiver)
         self.connections = OpenConnections()

@@ -168,6 +168,14 @@ def test_a_stall_of_this_process_is_no_silence(pool: Pool) -> None:
     assert pool.broken == {}
 
 
+def test_a_stall_does_not_make_the_witness_silent(pool: Pool) -> None:
+    pool.lose_power(FIRST)
+    pool.run(10)
+    pool.at += 6 * SECOND
+    pool.run(3)
+    assert pool.broken == {ROUTE: Standing.WEIGHTLESS}
+
+
 def test_a_server_that_only_the_old_master_had_keeps_its_connections_while_it_lives() -> None:
     pool = Pool()
     del pool.servers[FIRST]
