@@ -36,7 +36,7 @@ from typing import NamedTuple
 from pyvrrp.kernel.conntrack import Conntrack
 from pyvrrp.kernel.netlink import Netlink
 from pyvrrp.kernel.sysctl import conntrack_size
-from pyvrrp.wire.connections import Connection, Way
+from pyvrrp.wire.connections import Connection, FourTuple
 from tests.faults.gaps import guest_command
 from tests.faults.sites import GATEWAY, KINDS, SERVERS, FaultSite, Kind
 from tests.kernel.helpers.full_tables import FullTables, track_connections
@@ -201,7 +201,7 @@ def datagrams(host: Host, batch: int, target: Callable[[int], tuple[str, int]]) 
 def other_connections(host: Host, total: int) -> Iterator[None]:
     """A guest has no memory for so many sockets."""
     first, server = IPv4Address("198.18.0.0"), IPv4Address("203.0.113.1").packed
-    ways = (Way((first + number).packed, server, 40_000, 443) for number in range(total))
+    ways = (FourTuple((first + number).packed, server, 40_000, 443) for number in range(total))
     connections = [Connection(socket.IPPROTO_TCP, 0, 0, way, way.reverse(), TCP_ESTABLISHED, (0, 0), 0) for way in ways]
     with closing(Conntrack()) as table:
         with inside(host.namespace):
