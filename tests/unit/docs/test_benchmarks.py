@@ -70,8 +70,8 @@ def test_an_incomplete_run_gives_no_table() -> None:
 def test_the_benchmarks_have_one_table_that_names_its_version() -> None:
     page, found = PAGE.read_text(), results()
     assert re.search(rf"{BEGIN}pyvrrp [\d.]+ and keepalived", page)
-    before, _ = page.split("\n## On a small machine\n")  # that section has its own method
-    rows = [text.split("|")[1].strip() for text in before.splitlines() if text.startswith("|")]
+    section = page.partition("\n## Speed and memory\n")[2].partition("\n## ")[0]  # the others have their own methods
+    rows = [text.split("|")[1].strip() for text in section.splitlines() if text.startswith("|")]
     assert rows == ["what", "---", *(found[name].what for name in SHOWN)]
 
 
