@@ -36,6 +36,7 @@ shift
 exec sh -c "$(printf '%s' "$*" | sed "s,/etc/keepalived,$DIRECTORY/director2,g")"
 """,
     "systemctl": """
+[ "$1" = show ] && exit  # it knows no units
 [ "$1" = enable ] && [ -e /run/keepalived.pid ] && exit
 [ "$1" = stop ] || exec "$BIN/pyvrrpd" "$LOG"  # it returns when the daemon runs
 [ -e /run/keepalived.pid ] || exit 0
