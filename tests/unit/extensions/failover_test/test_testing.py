@@ -45,8 +45,9 @@ WEB_SERVER = Listener(protocol="tcp", address=ip_address("0.0.0.0"), port=80)
 SILENT = HopAnswer(was_asked=True)
 FILTERED = HopAnswer(was_asked=True, may_be_filtered=True)
 RUNS = OtherUnit(owner=READY.name, unit="vpn.service", is_well=True, text="runs", phase=UnitPhase.STARTED)
-STARTS, STOPPED = replace(RUNS, text="starts"), replace(RUNS, text="is stopped")
-BROKEN = replace(RUNS, is_well=False, text="should run, but is failed", failures=1)
+STARTS = replace(RUNS, text="starts", phase=UnitPhase.PENDING)
+STOPPED = replace(RUNS, text="is stopped", phase=UnitPhase.STOPPED)
+BROKEN = replace(RUNS, is_well=False, text="should run, but is failed", failures=1, phase=UnitPhase.FAILED)
 
 
 class SkippingSelector(selectors.DefaultSelector):
