@@ -33,6 +33,7 @@ from pyvrrp.wire.ipvs_connections import (
     encode,
     message,
     read_templates,
+    stalled_handshakes,
     taken_over,
     uncertain,
     virtual_address,
@@ -87,6 +88,12 @@ def templates(complete: Callable[[bytes], bytes] = bytes) -> list[bytes]:
     """
     rows = (line.split() for line in _list(with_origin=True).lines if b" 0000 " in line)
     return list(read_templates(rows, complete))
+
+
+def read_stalled_handshakes(servers: Container[bytes]) -> list[bytes]:
+    """Return `stalled_handshakes`, or a part of them if the table is large. Raises KernelError."""
+    with translated("list the connections of IPVS"):
+        return list(stalled_handshakes((line.split() for line in _list().lines if b"SYN_RECV" in line), servers))
 
 
 def scheduled() -> int:

@@ -45,7 +45,7 @@ _RECEIVER_TIME: Final[Micros] = 2 * SECOND
 """That thread stays for this long after its last record."""
 _MAX_NAMED: Final = 10
 """The number of servers in `pyvrrp show`."""
-_READ, _ASK, _REFUSE, _SEND, _PROBE = "read", "ask", "refuse", "send", "probe"
+_READ, _ASK, _REFUSE, _SEND, _PROBE, _COUNT = "read", "ask", "refuse", "send", "probe", "count"
 """The operations that the kernel can refuse."""
 
 _Cause = tuple[str, str]
@@ -65,7 +65,7 @@ class PoolRunner:
         self._condemned: deque[tuple[bytes, _Cause]] = deque()
         """The records whose entries must be replaced."""
         self._receiver: ipvs_connections.Receiver | None = None
-        self._refused_at: Micros = 0
+        self._written_at: Micros = 0
         self._broken, self._doubtful = Schedule(), Schedule()
         self._sender = Sender()
         self._untold: dict[FourTuple, _Cause] = {}
@@ -120,9 +120,9 @@ class PoolRunner:
         self._tickle_broken(at)
         self._tickle_doubtful(at)
         self._report_state(at)
-        is_idle = not self._settings.resets and self._recount.is_done
+        is_idle = not self._settings.resets and self._recount.is_done(at)
         times = (
-            at + MINUTE if is_idle else self._look_at,
+            at + MINUTE if is_idle and self._receiver is None else self._look_at,
             at + BATCH_INTERVAL if self._condemned else None,
             self._broken.due_at,
             self._doubtful.due_at,
@@ -147,6 +147,15 @@ class PoolRunner:
         if not self._tracker.is_taking_over:  # that makes the entries inactive
             records = self._recount.take_doubtful(at, self._servers.drained, is_sending=self._doubtful.has_untold)
             self._doubt(at, list(filter(self._tracker.connections.knows, records)))
+            if self._recount.must_find_handshakes(at, self._servers.drained):
+                with self._problems.attempt(_COUNT, "pyvrrp drain"):
+                    self._write(at, ipvs_connections.read_stalled_handshakes(self._servers.drained))
+
+    def _write(self, at: Micros, records: list[bytes]) -> None:
+        """Change entries of IPVS. Raises KernelError."""
+        if records:
+            self._receiver, self._written_at = self._receiver or ipvs_connections.Receiver(), at
+            self._receiver.add(records)
 
     def _doubt(self, at: Micros, records: list[bytes]) -> None:
         self._doubtful.add(at, (flow for flow in map(_flow, records) if flow.destination in self._devices))
@@ -193,10 +202,10 @@ class PoolRunner:
     def _refuse(self, at: Micros) -> None:
         """Replace the next entries, so that this kernel gets the packets of their clients, and resets them."""
         if not self._condemned:
-            if at - self._refused_at >= _RECEIVER_TIME:
+            if at - self._written_at >= _RECEIVER_TIME:
                 self._close_receiver()
             return
-        connections, self._refused_at = self._tracker.connections, at
+        connections = self._tracker.connections
         batch = (self._condemned.popleft() for _ in range(min(len(self._condemned), _REFUSALS_AT_ONCE)))
         # A client may have connected to another server from the same port meanwhile.
         causes = {
@@ -205,8 +214,7 @@ class PoolRunner:
             if record in connections and ipvs.virtual_address(record) in self._devices
         }
         with self._problems.attempt(_REFUSE):
-            self._receiver = self._receiver or ipvs_connections.Receiver()
-            self._receiver.add([ipvs.refusing(*ipvs.client_and_vip(record)) for record in causes])
+            self._write(at, [ipvs.refusing(*ipvs.client_and_vip(record)) for record in causes])
             for record, cause in causes.items():
                 connections.end(record)
                 self._untold[_flow(record)] = cause

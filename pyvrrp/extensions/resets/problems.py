@@ -12,6 +12,7 @@ from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
 from pyvrrp.time_units import MINUTE, Micros
 
 NEWS_TIME: Final[Micros] = 10 * MINUTE
+_KEYWORD: Final = "reset_broken_connections"
 
 
 class Problems:
@@ -25,15 +26,15 @@ class Problems:
         return operation in self._errors
 
     @contextmanager
-    def attempt(self, operation: str) -> Iterator[None]:
+    def attempt(self, operation: str, subject: str = _KEYWORD) -> Iterator[None]:
         try:
             yield
         except KernelError as error:
-            self.fail(operation, error)
+            self.fail(operation, error, subject)
         else:
             self._errors.pop(operation, None)
 
-    def fail(self, operation: str, error: KernelError, subject: str = "reset_broken_connections") -> None:
+    def fail(self, operation: str, error: KernelError, subject: str = _KEYWORD) -> None:
         """Log an error, unless the last attempt has failed too."""
         if operation not in self._errors:
             self._supervisor.event(Level.WARNING, f"{subject} {error}")

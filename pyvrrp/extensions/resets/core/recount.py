@@ -17,6 +17,8 @@ _LISTINGS: Final[tuple[Micros, ...]] = (0, 5 * SECOND)
 """Times after the takeover. The second listing has the connections whose packets passed both directors."""
 _ANSWER_TIME: Final[Micros] = 2500 * MILLISECOND
 """It includes the second tickle."""
+_HANDSHAKE_TIME, _HANDSHAKE_INTERVAL = 90 * SECOND, 4 * SECOND
+"""A handshake whose packets passed both directors fails, but counts as active for a minute after its last packet."""
 
 
 class Recount:
@@ -26,15 +28,23 @@ class Recount:
         """The connections from the time of the takeover, by the address of their real server."""
         self._asked: set[bytes] = set()
         self._answered_at: Micros = 0
+        self._handshakes_at: Micros = 0
+        self._handshakes_until = 0 if taken_over_at is None else taken_over_at + _HANDSHAKE_TIME
 
     @property
     def uncounted(self) -> set[bytes]:
         """The servers whose counters may lack open connections."""
         return self._records.keys() | self._asked
 
-    @property
-    def is_done(self) -> bool:
-        return not self._listings and not self.uncounted
+    def is_done(self, at: Micros) -> bool:
+        return not self._listings and not self.uncounted and at >= self._handshakes_until
+
+    def must_find_handshakes(self, at: Micros, drained: Collection[bytes]) -> bool:
+        """Return True once in each interval, while failed handshakes of the takeover can hold up a drain."""
+        if not drained or not self._handshakes_at <= at < self._handshakes_until:
+            return False
+        self._handshakes_at = at + _HANDSHAKE_INTERVAL
+        return True
 
     def needs_connections(self, at: Micros) -> bool:
         return bool(self._listings) and at >= self._listings[0]

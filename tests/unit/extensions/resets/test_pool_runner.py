@@ -56,6 +56,8 @@ class Master:
         monkeypatch.setattr(pool_runner, "monotonic", lambda: self.at)
         monkeypatch.setattr(pool_runner, "SignsOfLife", lambda _: kernel.signs)
         monkeypatch.setattr(pool_runner.ipvs_connections, "Receiver", lambda: kernel.receiver)
+        kernel.handshakes.return_value = []
+        monkeypatch.setattr(pool_runner.ipvs_connections, "read_stalled_handshakes", kernel.handshakes)
         self.connections = OpenConnections()
         self.add(record(1), record(2, OTHER), record(3, protocol=132))
         self.tracker = Mock(connections=self.connections, is_taking_over=False, has_uncounted_copies=has_taken_over)
@@ -196,6 +198,31 @@ def test_no_client_is_asked_before_its_entry_is_inactive(monkeypatch: pytest.Mon
     master.runner.configure(replace(SETTINGS, drained=("10.0.0.1",)))
     master.run(20)
     assert (master.asked, "10.0.0.1" in master.state["uncounted"]) == ([], True)
+
+
+def test_the_failed_handshakes_of_a_takeover_do_not_hold_up_a_drain(monkeypatch: pytest.MonkeyPatch) -> None:
+    rows = [
+        f"TCP C6120001 9C40 C000020A 0050 {server} 0050 {state} {seconds}".encode().split()
+        for server, state, seconds in (
+            ("0A000001", "SYN_RECV", 40),
+            ("0A000001", "SYN_RECV", 59),
+            ("0A000001", "ESTABLISHED", 40),
+            ("0A000002", "SYN_RECV", 40),
+        )
+    ]
+    master = Master(monkeypatch, replace(SETTINGS, resets=False), has_taken_over=True)
+    master.kernel.handshakes.side_effect = lambda servers: list(ipvs.stalled_handshakes(rows, servers))
+    master.run(10)
+    master.runner.configure(replace(SETTINGS, resets=False, drained=("10.0.0.1",)))
+    master.run(1)
+    inactive, syn_recv = 0x100, 3
+    fields = ipvs.IPV4, 0, 6, 36, inactive, syn_recv, 40000, 80, 80, 0, 40, *way(1)[:2], FIRST
+    assert master.refused == [ipvs.RECORDS[ipvs.IPV4].pack(*fields)]
+    master.run(90)
+    master.kernel.handshakes.reset_mock()
+    master.run(90)
+    master.kernel.handshakes.assert_not_called()
+    assert master.runner._receiver is None
 
 
 def test_a_drain_without_a_takeover_sends_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
