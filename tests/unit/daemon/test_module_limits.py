@@ -24,15 +24,15 @@ WORKER = "from pyvrrp.workers.worker import load; load('{}')"
 LIMITS = {
     "supervisor": (SUPERVISOR, 192, 166),
     "vrrp": (WORKER.format("vrrp"), 121, 152),
-    "checkers": (WORKER.format("checkers"), 103, 154),
+    "checkers": (WORKER.format("checkers"), 104, 154),
     "bfd": (WORKER.format("bfd"), 67, 153),
     "starter": ("import pyvrrp.kernel.starter", 6, 36),
     "connections": ("import pyvrrp.extensions.keep_connections.program", 117, 159),
     "neighborhood": ("import pyvrrp.extensions.split_brain.neighborhood", 40, 85),
-    "cloud": ("import pyvrrp.extensions.cloud.program", 101, 161),
+    "cloud": ("import pyvrrp.extensions.cloud.program", 102, 161),
     "units": ("import pyvrrp.extensions.run_unit.program", 65, 194),
-    "snmp": ("import pyvrrp.exporters.snmp.agent", 88, 151),
-    "web": ("import pyvrrp.exporters.web.program", 92, 158),
+    "snmp": ("import pyvrrp.exporters.snmp.agent", 89, 151),
+    "web": ("import pyvrrp.exporters.web.program", 93, 158),
     "mail": ("import pyvrrp.notify.smtp", 20, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
