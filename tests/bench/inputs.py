@@ -2,7 +2,7 @@
 
     python -m tests.bench.inputs
 
-Each row runs in a process of its own. docs/daemon.md has the result.
+Each row runs in a process of its own. docs/reference/limits.md has the result.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Runs the steps of "Go back" in docs/replace-keepalived.md with the files of `pyvrrp init` and the real keepalived."""
+"""Runs the steps of docs/reference/go-back.md with the files of `pyvrrp init` and the real keepalived."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 __all__ = ["bus"]
 
 MASTER, BACKUP = BOTH = "director1", "director2"
-PAGE = (Path(__file__).parents[2] / "docs/replace-keepalived.md").read_text().partition("## Go back")[2]
+PAGE = (Path(__file__).parents[2] / "docs/reference/go-back.md").read_text()
 COPY, TEST, *SWITCH_BACKUP, SWITCH_MASTER = commands(
     PAGE, {"each": BOTH, "the master": [MASTER], "the backup": [BACKUP]}
 )

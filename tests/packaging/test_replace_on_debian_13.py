@@ -1,4 +1,4 @@
-"""Pastes the blocks of docs/replace-keepalived.md on a pair with Debian 13, whose own keepalived runs under systemd."""
+"""Pastes the steps to replace keepalived and to go back on a pair with Debian 13, its keepalived and systemd."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from tests.topology.helpers.net import Net
 pytestmark = [pytest.mark.root, pytest.mark.release, pytest.mark.timeout(1800)]  # with debootstrap
 
 PAGE = (ROOT / "docs/replace-keepalived.md").read_text()
+GO_BACK = (ROOT / "docs/reference/go-back.md").read_text()
 PACKAGES = "systemd dbus keepalived iproute2 procps ca-certificates kmod libnftables1"
 PREPARE = f"""
 dpkg --status {PACKAGES} >/dev/null 2>&1 && exit
@@ -43,7 +44,7 @@ def blocks(heading: str, page: str = PAGE) -> list[str]:
 TAKE_NAME, TEST_FAILOVER = blocks("Replace")
 (REPLACE,) = blocks("Without the name keepalived")
 (GIVE_NAME_BACK,) = blocks("Give the name back", (ROOT / "docs/reference/name-keepalived.md").read_text())
-COPY, TEST_COPY, STOP_BACKUP, RELOAD_MASTER, START_BACKUP, SWITCH_MASTER = blocks("Go back")
+COPY, TEST_COPY, STOP_BACKUP, RELOAD_MASTER, START_BACKUP, SWITCH_MASTER = blocks("The steps", GO_BACK)
 
 
 @pytest.fixture(scope="module")

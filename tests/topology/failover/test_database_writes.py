@@ -38,6 +38,7 @@ from tests.waiting import until
 pytestmark = [pytest.mark.root, pytest.mark.keepalived, pytest.mark.normal_priority]
 
 GUIDE = (Path(__file__).parents[3] / "docs/replace-keepalived.md").read_text()
+GO_BACK = (Path(__file__).parents[3] / "docs/reference/go-back.md").read_text()
 DATABASE = "in front of a database"
 NO_SUCCESSOR = "would not take over"
 """The texts of refusals."""
@@ -73,7 +74,7 @@ class DatabaseSite:
     def _write_files(self) -> None:
         files = f"{FILE} {self._directory / self.backup.name}/keepalived.conf"
         self.master.run(f"pyvrrp init {files} --interface eth0 --vip {VIP}/24 --service {self.master.service}")
-        (remove_keywords,) = re.findall(r"(sed -i -E .*auth_hmac.*) keepalived.conf.new", GUIDE)
+        (remove_keywords,) = re.findall(r"(sed -i -E .*auth_hmac.*) keepalived.conf.new", GO_BACK)
         for director in (self.master, self.backup):
             director.run(f"{remove_keywords} {FILE}")
             director.run(f"sed -i 's/down_timer_adverts 15/down_timer_adverts 30/' {FILE}")  # a stall must not promote

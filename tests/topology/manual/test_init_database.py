@@ -27,7 +27,7 @@ FILE = "/etc/keepalived/keepalived.conf"
 PASSWORD = "correct-horse"
 TAKEOVER_SECONDS = 5
 """A backup that could take over would do so within this time."""
-GO_BACK = Path(__file__).parents[3] / "docs/replace-keepalived.md"
+GO_BACK = Path(__file__).parents[3] / "docs/reference/go-back.md"
 
 
 def before_release(*values: object, marks: tuple[pytest.MarkDecorator, ...] = ()) -> Any:

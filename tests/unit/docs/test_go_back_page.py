@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.unit.config.helpers.keyword_table import known
 
-TABLE = (Path(__file__).parents[3] / "docs/replace-keepalived.md").read_text().partition("### What you lose")[2]
+TABLE = (Path(__file__).parents[3] / "docs/reference/go-back.md").read_text().partition("## What you lose")[2]
 
 
 def test_the_table_has_each_of_our_keywords() -> None:
