@@ -1,7 +1,7 @@
 """Decides which virtual addresses are the machine's own, and which a killed daemon has left.
 
 A configuration may name the address by which the machine is reached. If that were removed like a VIP, nobody could log
-in and correct the mistake. docs/reference/own-address.md has the rules as a table.
+in and correct the mistake. docs/reference/own-address.md describes the rules for operators.
 
 The decision is `VrrpInstance.own_addresses`. Such addresses are missing in `VrrpInstance.addresses`, so no other part
 of the worker adds or removes them. These modules only provide facts, or remove what a worker is known to have added:
