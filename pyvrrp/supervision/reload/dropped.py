@@ -29,8 +29,8 @@ Dropped: TypeAlias = Mapping[str, frozenset[str]]
 """The messages of the errors that have removed each virtual server."""
 
 _VIP_LISTS: Final = ("virtual_ipaddress", "virtual_ipaddress_excluded")
-_EMPTY_POOL: Final = "has no real servers"
-"""A program that writes the file causes this error on purpose, when the last server of a pool has gone."""
+_EMPTIED: Final = r".* has no real servers|`virtual_server_group .*` is empty"
+"""A program that writes the file causes these errors on purpose, when the last server or address has gone."""
 
 
 class Removal(NamedTuple):
@@ -48,6 +48,7 @@ class _Row(NamedTuple):
     parent: _Row | None
     errors: list[ConfigProblem]
     """Only the new ones."""
+    opens_block: bool = False
 
 
 _Block: TypeAlias = list[_Row]
@@ -56,7 +57,7 @@ _Block: TypeAlias = list[_Row]
 
 def reload_refusal_for_removals(old: Loaded, new: Loaded) -> str | None:
     """Why a reload refuses `new`. None if no mistake in it removes anything."""
-    found = [removal for removal in removals(old, new) if not removal.error.message.endswith(_EMPTY_POOL)]
+    found = [removal for removal in removals(old, new) if not _is_emptied(removal.error)]
     if not found:
         return None
     error = found[0].error
@@ -89,7 +90,16 @@ def removals(old: Loaded, new: Loaded) -> list[Removal]:
         *(("VIP", vip, text.cause_for_vip(vip, instance)) for vip, instance in vips.items()),
         *(("virtual server", str(pool.key.endpoint or pool.key), text.cause_for_pool(pool, used)) for pool in pools),
     ]
-    return [Removal(kind, name, error) for kind, name, cause in causes if (error := cause or text.hiding_error)]
+    return [Removal(kind, name, error) for kind, name, cause in causes if (error := _choose(cause, text.hiding_error))]
+
+
+def _choose(*errors: ConfigProblem | None) -> ConfigProblem | None:
+    """The first of these errors. A mistake comes before an empty block, because it may have emptied that block."""
+    return min(filter(None, errors), key=_is_emptied, default=None)
+
+
+def _is_emptied(error: ConfigProblem) -> bool:
+    return re.fullmatch(_EMPTIED, error.message) is not None
 
 
 def _new_errors(old: Loaded, new: Loaded) -> list[ConfigProblem]:
@@ -137,7 +147,7 @@ class _Text:
         self._instances: dict[str, ConfigProblem] = {}
         self._vips: dict[str, ConfigProblem] = {}
         self._vip_lists: dict[str, ConfigProblem] = {}
-        """By instance: an error in a line of its VIPs that does not begin with an address."""
+        """By instance: an error in a line that may have been any of its VIPs."""
         self._pools: dict[tuple[str, ...], ConfigProblem] = {}
         self._pool_blocks: Counter[tuple[str, ...]] = Counter()
         """How many blocks have these arguments, with or without errors."""
@@ -160,12 +170,11 @@ class _Text:
 
     def _add(self, block: _Block) -> None:
         errors = [error for row in block for error in row.errors]
-        # A pool can be empty on purpose, or because of a mistyped line.
-        in_servers = [error for row in block[1:] if _may_be(row, "real_server") for error in row.errors]
-        empty = [error for error in errors if error.message.endswith(_EMPTY_POOL)]
-        first = next(iter((in_servers or empty) if empty else errors), None)
+        first = next(iter(errors), None)
+        if empty := next(filter(_is_emptied, errors), None):
+            first = next((row.errors[0] for row in block[1:] if row.errors and _may_be_server(row)), empty)
         head = block[0]
-        if head.errors and head.words[0].startswith("$"):
+        if _is_undefined_parameter(head):
             self.hiding_error = self.hiding_error or head.errors[0]
         for row in block:
             is_pool = _may_be(row, "virtual_server")
@@ -174,7 +183,8 @@ class _Text:
             if first is None:
                 continue
             if is_pool:
-                self._pools.setdefault(_with_port(row.words[1:]), first)
+                arguments = _with_port(row.words[1:])
+                self._pools[arguments] = _choose(self._pools.get(arguments), first) or first
             if head.words[0] == "virtual_server" and (wrong := [e for e in row.errors if "protocol" in e.message]):
                 self._protocols.setdefault(_with_port(head.words[1:]), wrong[0])
             if _may_be(row, "vrrp_instance") and row.words[1:]:
@@ -192,6 +202,8 @@ class _Text:
         if row.errors and (is_listed or _may_be(row, *_VIP_LISTS)):
             for word in row.words:
                 self._vips.setdefault(word, row.errors[0])
+        if parent is not None and parent.words[0] == "vrrp_instance" and _is_undefined_parameter(row):
+            self._vip_lists.setdefault(parent.words[-1], row.errors[0])
         if parent is None or not is_listed:
             return
         self._vips.setdefault(row.words[0], next(iter(parent.errors), first))
@@ -206,13 +218,15 @@ class _Text:
 
     def cause_for_pool(self, pool: VirtualServer, used: Counter[tuple[str, ...]]) -> ConfigProblem | None:
         """`used`: how many virtual servers the new configuration has, by their arguments."""
-        arguments = _arguments(pool)
+        arguments, in_group = _arguments(pool), self._groups.get(pool.key.group or "")
+        if in_group is not None and _is_emptied(in_group):
+            return in_group
         if self._pool_blocks[arguments] > used[arguments] and arguments in self._pools:
             return self._pools[arguments]
         if arguments in self._protocols:
             return self._protocols[arguments]
-        if pool.key.group in self._groups:
-            return self._groups[pool.key.group]
+        if in_group is not None:
+            return in_group
         servers = ((str(place.address), str(place.port)) for place, _ in pool.real_servers.places())
         return next((self._servers[server] for server in servers if server in self._servers), None)
 
@@ -223,6 +237,7 @@ def _blocks(source: Source, errors: Mapping[tuple[str, int], list[ConfigProblem]
     open_rows: list[_Row] = []
     for line in source.lines:
         if line.text == "{":
+            block[-1:] = [row._replace(opens_block=True) for row in block[-1:]]
             open_rows += block[-1:]
         elif line.text == "}":
             del open_rows[-1:]
@@ -241,13 +256,28 @@ def _may_be(row: _Row, *keywords: str) -> bool:
     return row.words[0] in keywords or any(map(_is_unknown_keyword, row.errors))
 
 
+def _may_be_server(row: _Row) -> bool:
+    """A setting that the parser does not know is no real server. Generated files can have one in each pool."""
+    if row.opens_block:
+        return _may_be(row, "real_server")
+    return _is_undefined_parameter(row) or _resembles(row.words[0], "real_server")
+
+
+def _is_undefined_parameter(row: _Row) -> bool:
+    """Such a line may stand for any text. A mistyped definition does not."""
+    return bool(row.errors) and row.words[0].startswith("$") and "=" not in row.words[0]
+
+
 def _is_unknown_keyword(error: ConfigProblem) -> bool:
     return error.kind is ProblemClass.UNKNOWN_KEYWORD
 
 
 def _is_mistyped_include(error: ConfigProblem) -> bool:
-    first_word = "".join(error.span.text.split()[:1]).lower()
-    return _is_unknown_keyword(error) and bool(get_close_matches(first_word, ["include"], cutoff=0.75))
+    return _is_unknown_keyword(error) and _resembles("".join(error.span.text.split()[:1]), "include")
+
+
+def _resembles(word: str, keyword: str) -> bool:
+    return bool(get_close_matches(word.lower(), [keyword], cutoff=0.75))
 
 
 def _is_mistyped(pool: _Row) -> bool:

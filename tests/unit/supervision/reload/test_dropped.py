@@ -31,7 +31,8 @@ DNS_TCP, DNS_UDP = (pool("192.0.2.10 53", "10.0.0.2 53", protocol) for protocol 
 GROUP = "virtual_server_group G {\n192.0.2.20 80\n192.0.2.21 80\n}\n" + pool("group G", "10.0.0.3 80")
 OTHERS = pool("fwmark 7", "10.0.0.4 80") + pool("fd00::10 443", "fd00::21 443")
 GOOD = FOUR + SIX + instance("C", 7) + WEB + DNS_TCP + DNS_UDP + GROUP + OTHERS
-EMPTY_POOL = GOOD.replace("real_server 10.0.0.1 80 {\n}\n", "")
+WEB_SERVER = "real_server 10.0.0.1 80 {\n}\n"
+EMPTY_POOL = GOOD.replace(WEB_SERVER, "")
 
 
 def read(text: str) -> Loaded:
@@ -54,6 +55,7 @@ def edit(text: str, old: str, new: str) -> str:
         ("FD00:0::11", "fd00:11", "VIP fd00::11"),
         ("fd00::10\n", "192.0.2.12\nfd00::10\n", "VIP fd00::1"),
         ("virtual_ipaddress {\nfd00", "virtual_ipadress {\nfd00", "VIP fd00::10 and VIP fd00::11"),
+        ("virtual_ipaddress {\n192.0.2.10/24\n192.0.2.11/24\n}", "$VIPS", "VIP 192.0.2.10 and VIP 192.0.2.11"),
         ("vrrp_instance B", "vrrp_instanse B", "instance B, VIP fd00::10 and VIP fd00::11"),
         ("vrrp_instance B", "vrrp_instance A", "VIP fd00::10"),
         ("vrrp_instance B", "vrrp_instance", "VIP fd00::10"),
@@ -68,6 +70,17 @@ def edit(text: str, old: str, new: str) -> str:
         ("protocol TCP", "protocl TCP", "virtual server 192.0.2.10:80"),
         ("real_server 10.0.0.1", "real_sever 10.0.0.1", "virtual server 192.0.2.10:80"),
         ("10.0.0.1 80", "10.0.0,1 80", "virtual server 192.0.2.10:80"),
+        (WEB_SERVER, "real_sever 10.0.0.1 80\n", "virtual server 192.0.2.10:80"),
+        (WEB_SERVER, "10.0.0.1 80 {\n}\n", "virtual server 192.0.2.10:80"),
+        (WEB_SERVER, "$SERVERS\n", "virtual server 192.0.2.10:80"),
+        (WEB_SERVER, "inclde servers/*.conf\n", "virtual server 192.0.2.10:80"),
+        (WEB_SERVER, "~SEQ(i, 1, x) real_server 10.0.0.${i} 80 { }\n", "virtual server 192.0.2.10:80"),
+        (
+            DNS_TCP + DNS_UDP,
+            DNS_TCP.replace("real_server 10.0.0.2 53 {\n}\n", "") + DNS_UDP.replace("10.0.0.2", "10.0.0,2"),
+            "virtual server 192.0.2.10:53",
+        ),
+        ("192.0.2.20 80\n192.0.2.21 80", "192.0.2,20 80", "virtual server [G]:0"),
         ("fd00::10 443", "fd00:10 443", "virtual server [fd00::10]:443"),
         ("fwmark 7", "fwmark seven", "virtual server FWM 7"),
         ("192.0.2.21 80", "192.0.2,21 80", "virtual server [G]:0"),
@@ -92,7 +105,8 @@ def test_a_mistake_that_removes_something_is_refused(old: str, new: str, lost: s
         pytest.param(DNS_UDP, "", id="one of two protocols"),
         pytest.param("protocol TCP", "protocol SCTP", id="other protocol"),
         pytest.param("192.0.2.21 80\n", "", id="address of a group"),
-        pytest.param("real_server 10.0.0.1 80 {\n}\n", "", id="last real server"),
+        pytest.param("192.0.2.20 80\n192.0.2.21 80\n", "", id="last address of a group"),
+        pytest.param(WEB_SERVER, "", id="last real server"),
     ],
 )
 @pytest.mark.parametrize(
@@ -104,6 +118,8 @@ def test_a_mistake_that_removes_something_is_refused(old: str, new: str, lost: s
         ("192.0.2.10/24", " lable eth0:1"),
         ("virtual_server 192.0.2.10 53 {\n", "delay_loop soon\n"),
         ("lb_algo rr\n", "delay_loop soon\n"),
+        ("lb_algo rr\n", "keyword_of_a_later_release 5\n"),
+        (OTHERS, "$2ND=mistyped\n"),
         ("virtual_server group G {\n", "delay_loop soon\n"),
         (OTHERS, "virtual_server 192.0.2,30 25 {\nreal_server 10.0.0.9 25 {\n}\n}\n"),
         (OTHERS, instance("E", 8, "192.0.2,40")),
