@@ -131,6 +131,21 @@ def test_sh_with_weights_moves_other_clients_too(bed: TrafficBed, capsys: pytest
     assert not has_fallback(bed)
 
 
+def test_an_announced_pool_avoids_an_inhibited_server(bed: TrafficBed) -> None:
+    more = "inhibit_on_failure\n announce dev lo\n announce_linger 0"
+    bed.reload(virtual(pool(method="DR", more="TCP_CHECK {\n}"), scheduler="mh", method="DR", more=more))
+    before = answers(bed)
+    bed.answers.die("rs1", "inet")
+    try:
+        bed.until(lambda: any(RS1 in rule and "-w 0" in rule for rule in bed.table()), what="rs1 has weight 0")
+        after = answers(bed)
+    finally:
+        bed.answers.serve(bed.servers["rs1"], "inet")
+    assert REFUSED not in after
+    assert moved(before, after) == {"rs1"}
+    bed.until(lambda: not any("-w 0" in rule for rule in bed.table()), what="rs1 is back")
+
+
 def test_dh_refuses_clients(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
     bed.reload(conf("dh"))
     server = f"{public(bed.ask())}:{PORT}"

@@ -36,9 +36,7 @@ def _zero_weights(virtual: VirtualServer) -> Iterator[tuple[str, str]]:
     scheduler, sorry, servers = virtual.scheduler, virtual.sorry_server, list(virtual.real_servers.kinds())
     if len(virtual.real_servers) < 2 and sorry is None:
         return
-    has_fallback = scheduler in WITH_FALLBACK
-    is_inhibited = any(real.inhibit_on_failure and (real.checkers or real.tracked_checks) for real in servers)
-    if is_inhibited and not (virtual.announce and has_fallback):  # `cut_connections` reports that case
+    if any(real.inhibit_on_failure and (real.checkers or real.tracked_checks) for real in servers):
         yield "inhibit_on_failure", f"with inhibit_on_failure, {scheduler} still chooses a failed server"
     if sorry and sorry.inhibit and all(place != sorry.endpoint for place, _ in virtual.real_servers.places()):
         message = f"with sorry_server_inhibit, {scheduler} can choose the sorry server while it has weight 0"

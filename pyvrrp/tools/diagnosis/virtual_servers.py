@@ -12,6 +12,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.checkers import BY_CLASS, Checker, HttpCheck, NetworkCheck, PingCheck, UdpCheck
 from pyvrrp.model.lvs import Protocol, ServiceFlag, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
+from pyvrrp.model.schedulers import WITH_FALLBACK, refuses_at_weight_zero
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
@@ -52,7 +53,7 @@ def obstacles(server: VirtualServer) -> Iterator[Obstacle]:
         message = f"uthreshold of real server {listing(limited)}: each director counts only its own connections"
         yield Obstacle((), message, CUT, "remove uthreshold")
     inhibited = any(real.inhibit_on_failure for real in server.real_servers)
-    if inhibited and server.scheduler in ("mh", "sh") and not server.flags & ServiceFlag.SCHED_1:
+    if inhibited and server.scheduler in WITH_FALLBACK and refuses_at_weight_zero(server):
         message = f"with inhibit_on_failure, {server.scheduler} still chooses a failed server"
         fix = f"add `{server.scheduler}-fallback`"
         yield Obstacle(("inhibit_on_failure",), message, "its clients are refused", fix)

@@ -1,4 +1,4 @@
-"""The fallback flag of sh and mh is on while a command keeps a real server at weight 0."""
+"""The fallback flag of sh and mh is on while a command keeps a real server at weight 0, and for `announce`."""
 
 from __future__ import annotations
 
@@ -82,6 +82,25 @@ def test_a_saved_weight_keeps_the_flag() -> None:
     text = "virtual_server 192.0.2.10 80 {\nprotocol TCP\nlb_algo mh\nreal_server 10.0.0.1 80 {\n}\n}\n"
     saved = f"server_changes {{\n10.0.0.1:80 weight 0 {NAME}\n}}\n"
     assert flags(Driver(loaded(text + saved).config, table={})) == [FALLBACK]
+
+
+@pytest.mark.parametrize("scheduler", ["sh", "mh"])
+@pytest.mark.parametrize(
+    ("in_pool", "in_server", "expected"),
+    [
+        ("announce dev lo\ninhibit_on_failure", "", FALLBACK),
+        ("announce dev lo", "inhibit_on_failure", FALLBACK),
+        ("announce dev lo", "weight 0", FALLBACK),
+        ("announce dev lo", "", FALLBACK),  # a check can set the weight 0
+        ("inhibit_on_failure", "", 0),  # as with keepalived
+    ],
+)
+def test_an_announced_pool_avoids_servers_with_weight_0(
+    scheduler: str, in_pool: str, in_server: str, expected: int
+) -> None:
+    servers = f"real_server 10.0.0.1 80 {{\n}}\nreal_server 10.0.0.2 80 {{\n{in_server}\n}}\n"
+    text = f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\nlb_kind DR\nlb_algo {scheduler}\n{in_pool}\n{servers}}}\n"
+    assert flags(Driver(loaded(text).config, table={})) == [expected]
 
 
 def test_a_shared_service_gets_the_flag_from_any_of_its_virtual_servers() -> None:

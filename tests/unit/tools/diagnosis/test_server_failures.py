@@ -30,13 +30,14 @@ TRAPS = {
     "mh": (pool("mh", f"mh-port\n{INHIBIT}"), "add `mh-fallback`"),
     "dh": (pool("dh", f"flag-1\n{INHIBIT}"), "delete `inhibit_on_failure`"),
     "in the real server": (pool("sh", "", f"{INHIBIT}\n{CHECK}"), "add `sh-fallback`"),
-    "announce": (pool("mh", f"announce dev lo\n{INHIBIT}"), "add `mh-fallback`"),
+    "announce": (pool("dh", f"announce dev lo\n{INHIBIT}"), "delete `inhibit_on_failure`"),
     "one server and a sorry server": (pool("sh", f"{SORRY}\n{INHIBIT}", servers=1), "add `sh-fallback`"),
     "inhibited sorry server": (pool("sh", f"{SORRY}\nsorry_server_inhibit"), "add `sh-fallback`"),
 }
 HARMLESS = {
     "fallback": pool("sh", f"sh-fallback\n{INHIBIT}"),
     "flag-1": pool("mh", f"flag-1\n{INHIBIT}"),
+    "announce": pool("mh", f"announce dev lo\n{INHIBIT}"),
     "wrr": pool("wrr", INHIBIT),
     "not inhibited": pool("sh", SORRY),
     "saved by a command": pool("sh", "") + "server_changes {\n10.0.0.1:80 weight 0 [192.0.2.1]:tcp:80\n}\n",
