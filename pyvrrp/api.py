@@ -403,6 +403,7 @@ def drain(
     `server` is ``ADDRESS:PORT``, or an address for all ports. `virtual_server` limits the change to one virtual server.
     It raises RefusedError and changes nothing if the server is the last one that serves in a pool, unless `force` is
     true. With `unless_last`, it also refuses if the pool has a sorry server, or if the health of the others is unknown.
+    A pool with ``lb_algo dh`` needs `force` too, because that scheduler refuses the clients of a drained server.
     With `share_drains`, this function and `undrain` reach all directors.
     `wait_for_drain` belongs to another kind of drain: that of `failover`.
     """

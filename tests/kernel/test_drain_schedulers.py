@@ -146,10 +146,13 @@ def test_an_announced_pool_avoids_an_inhibited_server(bed: TrafficBed) -> None:
     bed.until(lambda: not any("-w 0" in rule for rule in bed.table()), what="rs1 is back")
 
 
-def test_dh_refuses_clients(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
+def test_dh_refuses_clients_only_after_force(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
     bed.reload(conf("dh"))
     server = f"{public(bed.ask())}:{PORT}"
-    assert drain(server, virtual_server=None, wait=None, socket=control(bed), netns=None) == 0
+    assert drain(server, virtual_server=None, wait=None, socket=control(bed), netns=None) == 1
+    assert "add --force" in capsys.readouterr().err
+    assert bed.ask() != REFUSED
+    assert drain(server, virtual_server=None, wait=None, socket=control(bed), netns=None, force=True) == 0
     assert f"assigns to {server} are refused" in capsys.readouterr().err
     assert bed.ask() == REFUSED
 

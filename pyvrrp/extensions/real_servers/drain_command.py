@@ -16,7 +16,12 @@ from pyvrrp.extensions.real_servers import unless_last
 from pyvrrp.extensions.real_servers.drains import NotNowError, save, saved
 from pyvrrp.extensions.real_servers.lookup import check_server, find, machine_or_server_name
 from pyvrrp.extensions.real_servers.orders import decide, log_drains, save_and_share
-from pyvrrp.extensions.real_servers.pools import scheduler_warnings, sorry_server_warnings, without_server
+from pyvrrp.extensions.real_servers.pools import (
+    scheduler_warnings,
+    sorry_server_warnings,
+    why_scheduler_refuses,
+    without_server,
+)
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.selection import is_address_of
@@ -55,6 +60,10 @@ async def run(
     _refuse_instance(running.config, str(arguments.get("server")))
     server, virtual_name = _subject(arguments)
     reals = [real for _, real in check_server(running.config, server, virtual_name)]
+    if not arguments.get("force") and (cause := why_scheduler_refuses(find(running.config, server, virtual_name))):
+        override = "replace --unless-last with --force" if arguments.get("unless-last") else "add --force"
+        advice = f"Choose another scheduler first. To drain the server anyway, {override}"
+        raise BadRequestError(f"cannot drain {server}: {cause}. Nothing was changed. {advice}")
     if arguments.get("unless-last"):
         try:
             confirmations = await unless_last.drain(running, shared, server, virtual_name, begins)

@@ -114,6 +114,15 @@ async def without_server(running: RunningConfig, virtuals: Iterable[VirtualServe
     return names
 
 
+def why_scheduler_refuses(servers: Iterable[tuple[VirtualServer, RealServer]]) -> str | None:
+    """Say which pool would refuse clients after a drain of these servers, although it has another server."""
+    for virtual, real in servers:
+        if virtual.scheduler in WITHOUT_FALLBACK and len(virtual.real_servers) > 1 and real.weight and not real.drained:
+            name = virtual.key.endpoint or virtual.key
+            return f"{name} uses lb_algo {virtual.scheduler}, which refuses the clients of a drained server"
+    return None
+
+
 def scheduler_warnings(servers: Iterable[tuple[VirtualServer, Endpoint, int]]) -> list[JSON]:
     """Describe the harm of weight 0 that no fallback flag prevents. Each server comes with its former weight."""
     warnings: list[str] = []

@@ -122,3 +122,26 @@ def test_after_a_start_a_waiting_order_waits_for_the_checks(play, is_repaired: b
         master.run_checks = run_checks
         await site.settle()
         assert master.serving() == {f"{VIP}:80": {B if is_repaired else A}}
+
+
+@ON_EACH_DIRECTOR
+@pytest.mark.parametrize("unless_last", [False, True])
+def test_a_scheduler_that_would_refuse_clients_needs_force(play, where: int, unless_last: bool) -> None:
+    @play(WEB + pool(A, B, port=443, lines="lb_algo dh"))
+    async def _(site, *directors):
+        status, said = await site.drain(directors[where], A, unless_last=unless_last)
+        assert status == 1
+        assert f"{VIP}:443 uses lb_algo dh" in said
+        assert ("replace --unless-last with --force" if unless_last else "add --force") in said
+        await site.settle()
+        assert [director.drained() for director in directors] == [set(), set()]
+        assert (await site.drain(directors[where], f"{A}:80", unless_last=unless_last))[0] == 0
+        assert (await site.drain(directors[where], A, force=True, **PLAIN))[0] == 0
+        assert directors[where].drained() == {(A, 80), (A, 443)}
+        assert (await site.drain(directors[where], A, **PLAIN))[0] == 0, "a repeat changes nothing"
+
+
+def test_a_single_server_needs_no_force_with_dh(play) -> None:
+    @play(pool(A, lines="lb_algo dh"))
+    async def _(site, master, backup):
+        assert (await site.drain(master, A, **PLAIN))[0] == 0
