@@ -8,7 +8,7 @@ from typing import Final
 CHECKS: Final = {
     "The configuration and the daemon": {
         "configuration": "The file has a mistake that `pyvrrp check` reports too.",
-        "readable-key": "All users can read a key of `auth_hmac`.",
+        "readable-key": "All users can read a key of `auth_hmac`, or the token of `cloud`.",
         "not-loaded": "The running daemon does not use the changes in the file.",
         "replaced-files": "The daemon still uses a Python or an OpenSSL that an upgrade has replaced.",
         "differing-settings": "The other director has other settings or VIPs.",

@@ -1,4 +1,7 @@
-"""Finds the keys of auth_hmac that all users can read. It reads the files of this machine itself."""
+"""Finds the keys of auth_hmac and the tokens of clouds that all users can read.
+
+It reads the files of this machine itself.
+"""
 
 from __future__ import annotations
 
@@ -18,15 +21,30 @@ _ANYBODY: Final = FileUser(65533, 65534, ())
 
 
 def with_readable_keys(case: Case, problems: Iterable[ConfigProblem]) -> Iterator[ConfigProblem]:
-    """Add a problem for each such file. It replaces the milder warning of `pyvrrp check` about a key file."""
+    """Add a problem for each such file. It replaces the milder warning of `pyvrrp check` about that file."""
     readable = list(_readable_files(case))
     for path in readable:
         message = f"all users can read the key of auth_hmac in {path}"
         effect = "with it, any user can act as a director, and can drain the real servers"
         hint = "if you do not trust all users of this machine, also replace the key"
         yield finding("readable-key", message, effect, f"chmod go-rwx {quote(path)}", hint=hint)
+    tokens = _readable_tokens(case)
+    for path in tokens:
+        message = f"all users can read the token of the cloud in {path}"
+        effect = "with it, any user can change all that belongs to its project"
+        hint = "if you do not trust all users of this machine, also replace the token"
+        yield finding("readable-key", message, effect, f"chmod go-rwx {quote(path)}", hint=hint)
     places = {file.span for file in case.loaded.key_files if file.path in readable}
-    yield from (each for each in problems if not (each.kind is ProblemClass.SECURITY and each.span in places))
+    cures = {f"chmod go-rwx {quote(path)}" for path in tokens}
+    for problem in problems:
+        is_about_key = problem.kind is ProblemClass.SECURITY and problem.span in places
+        if not is_about_key and problem.command not in cures:
+            yield problem
+
+
+def _readable_tokens(case: Case) -> list[str]:
+    paths = (instance.cloud.token_file for instance in case.instances if instance.cloud is not None)
+    return [path for path in dict.fromkeys(paths) if path is not None and _read_as_anybody(path)]
 
 
 def _readable_files(case: Case) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""doctor reports a key of auth_hmac that all users can read."""
+"""doctor reports a key of auth_hmac, or the token of a cloud, that all users can read."""
 
 from __future__ import annotations
 
@@ -15,11 +15,15 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import Files
 from pyvrrp.supervision.configuration import read_key_files
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Host
+from pyvrrp.tools.diagnosis.failover import cloud_settings
+from pyvrrp.tools.diagnosis.finding import with_command
 from pyvrrp.tools.diagnosis.readable_keys import with_readable_keys
 from tests.markers import leaks, secret
 
 INSTANCE = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n192.0.2.10/24\n}\n}\n"
 SIGNED = INSTANCE % "auth_hmac {\nkey 1 %s\nactive_key 1\n}"
+CLOUD = INSTANCE.replace("192.0.2.10/24", "8.8.8.8/32") % "unicast_peer {\n10.0.0.2\n}\ncloud hetzner FOLDER/other"
 HEX = "hex:" + secret().encode().hex().upper()
 
 
@@ -34,7 +38,12 @@ def folder() -> Iterator[Path]:
 def examine(folder: Path) -> list[ConfigProblem]:
     source = expand(str(folder / "main"), Files(), "director", {})
     loaded = read_key_files(load(source))
-    return list(with_readable_keys(Case(source.name, loaded, source=source), loaded.problems))
+    case = Case(source.name, loaded, Host(read_key=read_key), source)
+    return list(with_readable_keys(case, (*loaded.problems, *map(with_command, cloud_settings(case)))))
+
+
+def read_key(path: str) -> tuple[str, bool]:
+    return Path(path).read_text(), bool(Path(path).stat().st_mode & 0o044)
 
 
 def write(folder: Path, **texts: str) -> None:
@@ -51,6 +60,7 @@ def write(folder: Path, **texts: str) -> None:
         ({"main": "include other\n", "other": SIGNED % HEX}, "other"),
         ({"main": "include other\n" + SIGNED % "$KEY", "other": f"$KEY={HEX}\n"}, "other"),
         ({"main": SIGNED % "file:FOLDER/other", "other": secret() + "\n"}, "other"),
+        ({"main": CLOUD, "other": secret() + "\n"}, "other"),
     ],
 )
 def test_the_file_with_the_key_is_a_problem_that_its_command_cures(
@@ -74,3 +84,9 @@ def test_a_closed_folder_protects_the_key(folder: Path) -> None:
 def test_a_readable_auth_pass_is_no_problem(folder: Path) -> None:
     write(folder, main=INSTANCE % "authentication {\nauth_type PASS\nauth_pass example\n}")
     assert examine(folder) == []
+
+
+def test_a_token_that_only_its_group_can_read_is_no_problem(folder: Path) -> None:
+    write(folder, main=CLOUD, other=secret())
+    (folder / "other").chmod(0o640)
+    assert [problem.minor for problem in examine(folder)] == [True]
