@@ -7,7 +7,7 @@ services:
     restart: always
     network_mode: host            # the daemon adds the VIPs to the interfaces of the host
     # pid: host                   # only for vrrp_track_process; the container can then signal the host's processes
-    # stop_grace_period: 90s      # only with drain_timeout, and longer than that
+    stop_grace_period: 120s       # the longest wait for a stop; it must be at least twice your drain_timeout
     read_only: true
     cap_drop: [ALL]
     cap_add: [NET_ADMIN, NET_RAW, SETUID, SETGID, KILL, NET_BIND_SERVICE]

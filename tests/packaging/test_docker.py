@@ -252,7 +252,7 @@ def test_the_image_tracks_a_process_only_with_pid_host(pair: DockerPair) -> None
     assert "--pid host" in " ".join(said.split())
     (start,) = re.findall("docker compose run .*", said)
     assert "--pid host" in pair.first(f"{IN_COMPOSE_DIRECTORY}; {start}", status=1)
-    pair.first(f"{IN_COMPOSE_DIRECTORY}; sed -E 's/# (pid|stop_grace_period):/\\1:/' compose.yaml >/root/compose.yaml")
+    pair.first(f"{IN_COMPOSE_DIRECTORY}; sed 's/# pid:/pid:/' compose.yaml >/root/compose.yaml")
     pair.first(f"cd /root; {start}")
     pair.first.until(HAS_VIP)
 
