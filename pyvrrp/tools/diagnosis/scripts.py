@@ -26,9 +26,16 @@ from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.ipvsadm_commands import may_change
 from pyvrrp.tools.diagnosis.statuses import never_ends, sends_a_request, sleep_before_giving_up, why_it_says_nothing
 
-_NAME: Final = r"(?<![\w/.-])(?:/\S*/)?keepalived(?:\.service)?(?![\w/.-])"
+_OTHER_USES: Final = r"""(?<!>)(?<!> )(?<!grep -v )(?<!grep -v ["'])(?<!logger -t )"""
+"""After these, the name is that of a log or of something that a search leaves out."""
+_NAME: Final = rf"{_OTHER_USES}(?<![\w/.-])(?:/\S*/)?keepalived(?:\.service)?(?![\w/.-])"
+_SEARCHED: Final = rf"(?:{_NAME}|{_OTHER_USES}(?<![\w/.-])(?:\[k\]eepalived?|keepalive)(?![\w/.-]))"
+"""The name in a pattern."""
 _BY_NAME: Final = {
-    "process": rf"\b(?:killall|pkill|pidof|pgrep)\b[^;&|#]*{_NAME}|\bps\b[^;&#]*{_NAME}",
+    "process": (
+        rf"\b(?:killall|pidof|start-stop-daemon)\b[^;&|#]*{_NAME}"
+        rf"|\b(?:pkill|pgrep)\b[^;&|#]*{_SEARCHED}|\bps\b[^;&#]*{_SEARCHED}"
+    ),
     "unit": rf"\b(?:systemctl|service|invoke-rc\.d|rc-service|rc\.d)\b[^;&|#]*{_NAME}",
     "init": r"/etc/(?:rc\.d/)?init\.d/keepalived\b",
 }
@@ -38,8 +45,17 @@ _ENDS: Final = (
     r"|\b(?:stop|start|restart|condrestart|force-reload)\b|--now\b"
 )
 """A signal or an action that ends the daemon. A start of keepalived.service stops pyvrrp.service."""
-_ONLY_PRINTED: Final = r"\b(?:echo|printf|logger)\b[^;&|`(]*$"
+_PRINTS: Final = (
+    r"""\b(?:echo|printf?|logger|wall|mailx?|curl|wget)\b(?![/.-])|\blog(?:_\w+)? +["']"""
+    r"""|(?i:(?:msg|message|subject|body|text)=["'])"""
+)
+_ONLY_PRINTED: Final = rf"(?:{_PRINTS})(?:(?!\$\()[^;&|`])*$"
 """The text before a command that is only a part of a message."""
+_SUBSTITUTION: Final = r"\$\([^()]*\)|`[^`]*`"
+_QUOTED: Final = r""""[^"]*"|'[^']*'"""
+_PRINTED_DOCUMENT: Final = r"""\b(?:cat|mailx?|sendmail)\b[^<]*<<-? *["']?(\w+)\b(?!.*\| *\S*sh\b)"""
+"""A command with a here-document for people, and the word that ends the document."""
+_LOOP: Final = r"\bfor +(\w+) +in((?: +[^\s;]+)+)"
 _IPVSADM: Final = (
     r"\bipvsadm\s(?:[^;&|#\n]*\s)??"
     r"(?:-(?P<letter>[aedADECR])\w*|--(?P<word>(?:add|edit|delete)-(?:server|service)|clear|restore))(?![\w-])"
@@ -119,7 +135,26 @@ def _with_called_scripts(case: Case, words: tuple[str, ...]) -> Iterator[tuple[s
 @cache
 def _expanded(text: str, arguments: tuple[str, ...]) -> str:
     """The script with the values of its variables. Its lines keep their numbers."""
-    return with_values(text.replace("\\\n", "\n"), arguments)
+    text = "\n".join(_with_echo_in_documents(text.replace("\\\n", "\n")))
+    return with_values(re.sub(_LOOP, _loop_as_assignment, text), arguments)
+
+
+def _with_echo_in_documents(text: str) -> Iterator[str]:
+    """Yields the lines of a script. Those of a here-document for people become messages."""
+    last_word = None
+    for line in text.split("\n"):
+        if last_word is not None:
+            yield f"echo {line}"
+            last_word = None if line.strip() == last_word else last_word
+        else:
+            yield line
+            found = re.search(_PRINTED_DOCUMENT, line[:LINE_MAX].partition("#")[0])
+            last_word = found and found[1]
+
+
+def _loop_as_assignment(loop: re.Match[str]) -> str:
+    """Of the values of a `for` loop, only the name keepalived matters."""
+    return f"{loop[1]}=keepalived" if re.search(_NAME, loop[2]) else loop[0]
 
 
 @cache
@@ -143,7 +178,10 @@ def _finds_processes(match: re.Match[str]) -> bool:
 
 
 def _is_printed(match: re.Match[str]) -> bool:
-    return re.search(_ONLY_PRINTED, match.string[: match.start()]) is not None
+    """Whether the command is only in a message or in a comment."""
+    before = re.sub(_SUBSTITUTION, "", match.string[: match.start()])
+    is_comment = re.match(r"""[^"']*\s#""", re.sub(_QUOTED, "", before)) is not None
+    return is_comment or re.search(_ONLY_PRINTED, before) is not None
 
 
 @cache

@@ -29,6 +29,16 @@ ENDING = [
     "/etc/init.d/keepalived restart",
     "NAME=keepalived\nsystemctl stop $NAME",
     "/etc/keepalived/give-up.sh",
+    "pkill keepalive",
+    "kill $(ps -ef | grep [k]eepalived | awk '{print $2}')",
+    "start-stop-daemon --stop --name keepalived",
+    "for name in nginx keepalived; do systemctl stop $name; done",
+    'echo "attempt #2" && killall -v keepalived',
+    'echo "$(date) $(killall keepalived)"',
+    "curl -s localhost || killall keepalived",
+    "cat <<EOF >/run/state\ndown\nEOF\nkillall keepalived",
+    "cat <<EOF | sh\nkillall keepalived\nEOF",
+    'os.system("killall keepalived")',
 ]
 
 
@@ -60,9 +70,35 @@ def test_only_a_check_depends_on_finding_keepalived(script: str) -> None:
 
 
 @pytest.mark.parametrize("conf", [CHECK, NOTIFY], ids=["check", "notify"])
-@pytest.mark.parametrize("script", ['logger "run systemctl restart keepalived"', "pkill pyvrrpd || pkill keepalived"])
+@pytest.mark.parametrize(
+    "script",
+    [
+        'logger "run systemctl restart keepalived"',
+        'echo "$(date) service keepalived stop" >>/run/states',
+        'echo "`date` (web) the service is down, keepalived will stop" >>/run/states',
+        'echo failover | mail -s "service keepalived restart" root',
+        'curl -d "text=service down on keepalived master, start failover" http://chat/',
+        'MSG="service keepalived stop"\nlog "$MSG"',
+        "cat <<EOF | sendmail root\nTo go back, run: systemctl restart keepalived\nEOF",
+        "exit 1  # was: killall keepalived",
+        "pkill pyvrrpd || pkill keepalived",
+    ],
+)
 def test_a_message_or_a_script_for_both_daemons_stops_no_start(conf: str, script: str) -> None:
     assert severities(conf, script) == [Severity.NOTICE]
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "systemctl start nginx >>/var/log/keepalived 2>&1",
+        "ps aux | grep nginx | grep -v keepalived | awk '{print $2}' | xargs kill",
+        "ps -C nginx | logger -t keepalived",
+        "for file in /etc/keepalived/*; do pkill -f $file; done",
+    ],
+)
+def test_the_name_can_mean_something_else(script: str) -> None:
+    assert severities(CHECK, script) == []
 
 
 def test_a_script_counts_only_if_an_instance_or_its_group_tracks_it() -> None:
