@@ -82,6 +82,8 @@ async def run_program(program: Sequence[str]) -> AsyncIterator[Program]:
 _EXPOSED: Final = "a process that talks to other machines"
 _channel: Channel
 """To the supervisor."""
+expected_requirements: Final[set[str]] = set()
+"""The `Task.privileges` that have arrived. A first task that only cleans up also has those of the task that follows."""
 
 
 def run(work: Coroutine[Any, Any, None]) -> None:
@@ -162,7 +164,8 @@ async def frames() -> AsyncIterator[bytes]:
             orders.put_nowait((None, SnapshotReport(0)))
             return
         match read_order(frame):
-            case Task(frame):
+            case Task(frame, _, privileges):
+                expected_requirements.update(privileges)
                 orders.put_nowait((frame, next(answers)))
             case Tell(frame):
                 orders.put_nowait((frame, None))

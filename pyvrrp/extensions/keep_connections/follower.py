@@ -25,6 +25,7 @@ from pyvrrp.extensions.link.helper_settings import (
     make_settings,
     resets_connections,
     shared_address,
+    start_requirements,
     vrrp_devices,
 )
 from pyvrrp.extensions.link.messages import (
@@ -305,13 +306,7 @@ class ConnectionsProcess(StateFollower):
         )
 
     def start_requirements(self, desired: HelperSettings) -> frozenset[str]:
-        """These keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
-        needs = {
-            "dhcp_address": desired.dhcp_address,
-            "reset_broken_connections": desired.resets,
-            "virtual_server": desired.pools,
-        }
-        return frozenset(keyword for keyword, settings in needs.items() if settings is not None)
+        return start_requirements(desired)
 
     def desired(self, vrrp: VrrpSnapshot | None) -> HelperSettings | None:
         if self._instance is None or vrrp is None:

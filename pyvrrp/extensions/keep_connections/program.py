@@ -17,14 +17,14 @@ from pyvrrp.extensions.connection_copies.backup import Backup
 from pyvrrp.extensions.connection_copies.ipvs_stream import stop_stream
 from pyvrrp.extensions.connection_copies.ipvs_tracker import IpvsTracker
 from pyvrrp.extensions.connection_copies.master import Master, create_tracker
-from pyvrrp.extensions.link.helper_settings import HelperSettings, ResetSettings
+from pyvrrp.extensions.link.helper_settings import HelperSettings, ResetSettings, start_requirements
 from pyvrrp.extensions.link.messages import Messages
 from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
 from pyvrrp.kernel.conntrack import Conntrack
 from pyvrrp.kernel.ipvs_connections import stop_daemon
 from pyvrrp.kernel.saved_settings import SYNC, UPLINK, SavedSettings
 from pyvrrp.observe.codec import from_json
-from pyvrrp.runtime.helper_process import become_nobody, frames, log, run
+from pyvrrp.runtime.helper_process import become_nobody, expected_requirements, frames, log, run
 
 if TYPE_CHECKING:
     from pyvrrp.extensions.dhcp.internet import Internet
@@ -46,24 +46,24 @@ async def _main() -> None:
     async for frame in frames():
         settings = from_json(HelperSettings, json.loads(frame), lenient=True)  # an earlier release may have saved it
         if table is None:
+            keywords = start_requirements(settings) | expected_requirements
             capabilities = ["CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE"]
             try:
-                if saved.adopt() or settings.dhcp_address is not None:
+                if saved.adopt() or "dhcp_address" in keywords:
                     saved.keep_open()
             except KernelError as error:
                 log(Level.ERROR, str(error))
-            if (
-                saved.entries or settings.dhcp_address is not None
-            ):  # now, because the user nobody may be unable to read the files
+            # The imports are here, because the user nobody may be unable to read the files.
+            if saved.entries or "dhcp_address" in keywords:
                 from pyvrrp.extensions.dhcp.internet import Internet
                 from pyvrrp.extensions.dhcp.uplink import restore
-            if settings.resets is not None:
+            if "reset_broken_connections" in keywords:
                 from pyvrrp.extensions.resets.runner import ResetRunner
 
                 resets = ResetRunner(supervisor, messages)
-            if settings.pools is not None:
+            if "virtual_server" in keywords:
                 from pyvrrp.extensions.resets.pool_runner import PoolRunner
-            if settings.dhcp_address is not None or settings.resets is not None or settings.pools is not None:
+            if keywords:
                 capabilities.append("CAP_NET_RAW")
             with suppress(KernelError):  # the tracker reports it if it needs the file
                 sync_sysctls.keep_open()

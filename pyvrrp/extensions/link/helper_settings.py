@@ -123,6 +123,16 @@ class HelperSettings:
     """It is None unless `is_balancer` is true."""
 
 
+def start_requirements(settings: HelperSettings) -> frozenset[str]:
+    """These keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
+    needs = {
+        "dhcp_address": settings.dhcp_address,
+        "reset_broken_connections": settings.resets,
+        "virtual_server": settings.pools,
+    }
+    return frozenset(keyword for keyword, value in needs.items() if value is not None)
+
+
 def make_settings(
     instance: VrrpInstance,
     is_balancer: bool,

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from pyvrrp.extensions.keep_connections import program
-from pyvrrp.extensions.link.helper_settings import PoolSettings, ResetSettings
+from pyvrrp.extensions.link.helper_settings import PoolSettings, ResetSettings, start_requirements
 from pyvrrp.runtime.traits import traits_of
 from pyvrrp.supervision.processes.workers import Workers
 
@@ -170,6 +170,21 @@ async def test_an_edited_uplink_replaces_the_old_one(play) -> None:
 async def test_the_dhcp_client_keeps_raw_sockets(play, uplink, more) -> None:
     await play(Task(False, uplink), Task(True, uplink))
     program.become_nobody.assert_called_once_with("CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE", *more)
+
+
+@pytest.mark.parametrize(
+    ("task", "step"),
+    [
+        (Task(True, is_balancer=True, pools=PoolSettings()), "leave pools"),
+        (Task(True, resets=ResetSettings()), "close sockets"),
+        (Task(True, "eth1"), "remove"),
+    ],
+)
+async def test_a_helper_that_first_cleans_up_can_do_the_task_that_follows(play, monkeypatch, task, step) -> None:
+    """A killed daemon has left the first task, perhaps with another configuration."""
+    monkeypatch.setattr(program, "expected_requirements", start_requirements(task))
+    assert step in (await play(Task(False), task))[-1]
+    program.become_nobody.assert_called_once_with("CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE", "CAP_NET_RAW")
 
 
 async def test_the_last_list_for_resets_leaves_before_the_link_closes(play) -> None:
