@@ -83,6 +83,7 @@ SITES = {
     "mass-1000": Takeover(1000),
     "burst-255": Takeover(255, master=KEEPALIVED),
     "burst-1000": Takeover(1000, master=KEEPALIVED),
+    "quota-250": Takeover(250, has_quota=True),
     "quota-1000": Takeover(1000, has_quota=True),
     "quota-burst": Takeover(1000, has_quota=True, master=KEEPALIVED),
     "quota-groups": Takeover(1000, has_quota=True, has_groups=True),
