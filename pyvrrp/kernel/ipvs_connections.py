@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.ipvs_settings import StartSync, StopSync, SyncRole
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.errors import kernel_error, translated
+from pyvrrp.kernel.errors import kernel_error, sending_error, translated
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_listing import ConnectionReader, Listing, count_buckets, read_connections
 from pyvrrp.kernel.loopback_filter import LoopbackFilter, remove_left_filter
@@ -223,6 +223,13 @@ def _stop(ipvs: LinuxIpvs) -> None:
         ipvs.apply([StopSync(SyncRole.BACKUP)])
 
 
+def _explain(error: OSError, operation: str) -> KernelError:
+    """The datagrams for the daemon pass conntrack and the firewall."""
+    from pyvrrp.kernel.tables import explain_drop
+
+    return (explain_drop(operation) if error.errno == errno.EPERM else None) or sending_error(error, operation)
+
+
 class Receiver:
     """Adds connections to the kernel. Its methods raise KernelError."""
 
@@ -270,8 +277,10 @@ class Receiver:
 
     def add(self, records: Sequence[bytes]) -> None:
         for start in range(0, len(records), self._at_once):
-            with translated("add connections to IPVS"):
+            try:
                 self._socket.sendto(message(records[start : start + self._at_once], self._number), self._place)
+            except OSError as error:
+                raise _explain(error, "add connections to IPVS") from error
             time.sleep(_SEND_INTERVAL_SECONDS)
 
     def doubt(self, held: Container[bytes] = ()) -> None:

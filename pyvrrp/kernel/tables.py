@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import errno
 import socket
 from contextlib import ExitStack, closing, suppress
 from struct import Struct
 from typing import Final
 
 from pyvrrp.core.kernel_tables import CONNTRACK, NEIGHBORS, KernelTable
-from pyvrrp.errors import KernelError
+from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attributes
 from pyvrrp.kernel.sysctl import conntrack_size
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import AF_INET, AF_INET6
 from pyvrrp.time_units import SECOND, Micros
 
+TABLE_IS_FULL: Final = errno.ENOSPC
+"""The errno of `explain_drop`. The kernel returns EPERM, as for the firewall."""
 _RTM_GETNEIGHTBL: Final = 66
 _REQUEST: Final = Struct("=B3x")
 _THRESH2, _THRESH3, _CONFIG, _STATS = 3, 4, 5, 7
@@ -97,6 +100,12 @@ def dropping_table(name: str) -> KernelTable | None:
         return None
     has_dropped = _drops.are_recent()
     return table if has_dropped or (has_dropped is None and table.is_full) else None
+
+
+def explain_drop(operation: str) -> KernelError | None:
+    """After EPERM for a packet: return the error if the conntrack table can be the cause."""
+    table = dropping_table(CONNTRACK)
+    return None if table is None else KernelError(TABLE_IS_FULL, operation, KernelFault.OTHER, table.drop_reason)
 
 
 def refuses_connections() -> bool:

@@ -20,10 +20,11 @@ from pyvrrp.extensions.resets.core.pools import Server, Service, Standing, Table
 from pyvrrp.extensions.resets.core.recount import Recount
 from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, Schedule
 from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
-from pyvrrp.extensions.resets.sender import Sender, send_tickles
+from pyvrrp.extensions.resets.sender import Sender, send_tickles, stopped_by_full_table
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.neighbor import SignsOfLife
+from pyvrrp.kernel.tables import TABLE_IS_FULL
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json_text
@@ -214,13 +215,24 @@ class PoolRunner:
             if record in connections and ipvs.virtual_address(record) in self._devices
         }
         with self._problems.attempt(_REFUSE):
-            self._write(at, [ipvs.refusing(*ipvs.client_and_vip(record)) for record in causes])
+            self._write_refusals(at, list(map(_flow, causes)))
             for record, cause in causes.items():
                 connections.end(record)
                 self._untold[_flow(record)] = cause
             self._broken.add(at + _REFUSAL_TIME, map(_flow, causes))
         if _REFUSE in self._problems:  # the next verdict tries again
             self._condemned.clear()
+
+    def _write_refusals(self, at: Micros, flows: list[FourTuple]) -> None:
+        """The datagram with the records needs an entry in conntrack. Raises KernelError."""
+        records = [ipvs.refusing(*flow) for flow in flows]
+        try:
+            self._write(at, records)
+        except KernelError as error:
+            if error.errno != TABLE_IS_FULL:
+                raise
+            self._sender.make_room(flows)
+            self._write(at, records)
 
     def _close_receiver(self) -> None:
         if self._receiver is not None:
@@ -233,6 +245,7 @@ class PoolRunner:
         known = _KnownFlows(self._tracker)
         if tickles := [tickle for tickle in self._broken.take_batch(at) if tickle.connection not in known]:
             errors = self._sender.send(at, tickles, self._devices)
+            self._broken.retry(at, stopped_by_full_table(tickles, errors))
             sent = (tickle.connection for tickle in tickles if tickle.connection not in errors)
             self._newly_told.update(self._untold.pop(flow) for flow in sent if flow in self._untold)
             self._note_errors(_SEND, errors, "reset_broken_connections")
@@ -246,7 +259,9 @@ class PoolRunner:
     def _tickle_doubtful(self, at: Micros) -> None:
         """These connections may work. A plain ACK would create an entry in conntrack that lacks the real server."""
         if tickles := [tickle for tickle in self._doubtful.take_batch(at) if tickle.has_syn]:
-            self._note_errors(_PROBE, send_tickles(tickles, self._devices), "this director")
+            errors = send_tickles(tickles, self._devices)
+            self._doubtful.retry(at, stopped_by_full_table(tickles, errors))
+            self._note_errors(_PROBE, errors, "this director")
 
     def _note_errors(self, operation: str, errors: dict[FourTuple, KernelError], subject: str) -> None:
         """With EADDRNOTAVAIL, the VIP has just moved on."""

@@ -21,7 +21,7 @@ from pyvrrp.extensions.resets.core.messages import Report
 from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, BATCH_SIZE
 from pyvrrp.extensions.resets.core.situation import Situation
 from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
-from pyvrrp.extensions.resets.sender import Sender, send_probes
+from pyvrrp.extensions.resets.sender import Sender, send_probes, stopped_by_full_table
 from pyvrrp.kernel import tcp_sockets
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.rtnetlink import dump_addresses
@@ -248,6 +248,7 @@ class ResetRunner:
     def _send_tickles(self, at: Micros) -> None:
         if tickles := self._machine.take_tickles(at):
             errors = self._sender.send(at, tickles, self._devices)
+            self._machine.schedule.retry(at, stopped_by_full_table(tickles, errors))
             firsts = [tickle.connection for tickle in tickles if tickle.is_first]
             self._newly_told += sum(flow not in errors for flow in firsts)
             if failed := next((flow for flow in firsts if flow in errors), None):

@@ -11,6 +11,7 @@ import os
 import socket
 from collections.abc import Container, Mapping, Sequence
 from contextlib import closing, suppress
+from functools import cache
 from ipaddress import ip_address
 from typing import Final
 
@@ -20,6 +21,7 @@ from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
 from pyvrrp.kernel import bpf, conntrack
 from pyvrrp.kernel.errors import translated
 from pyvrrp.kernel.rtnetlink import device_index
+from pyvrrp.kernel.tables import TABLE_IS_FULL, explain_drop
 from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire.connections import Connection, FourTuple
@@ -47,6 +49,11 @@ class Sender:
 
     def close(self) -> None:
         self._table.close()
+
+    def make_room(self, broken: Sequence[FourTuple]) -> None:
+        """Remove the entries of connections that cannot continue."""
+        with suppress(KernelError):
+            self._table.remove(list(map(_entry, broken)))
 
     def _admit(self, at: Micros, connections: Sequence[FourTuple]) -> None:
         refused = set(range(len(connections)))
@@ -134,12 +141,22 @@ def _find_vrf(device: str) -> int:
 
 def _send(sock: socket.socket, tickles: Sequence[Tickle]) -> dict[FourTuple, KernelError]:
     errors = {}
+    explain = cache(explain_drop)
     for connection, has_syn, _ in tickles:
         client = socket.inet_ntop(sock.family, connection.source)
         try:
             sock.sendto(encode_tickle(connection, has_syn=has_syn), (client, 0))
         except OSError as error:
+            if error.errno == errno.EPERM and (full_table := explain("send packets to the clients")):
+                errors[connection] = full_table
+                continue
             reason = "the firewall of this director drops it" if error.errno == errno.EPERM else reason_of(error)
             operation = f"send a packet to the client {client}"
             errors[connection] = KernelError(error.errno or 0, operation, KernelFault.OTHER, reason)
     return errors
+
+
+def stopped_by_full_table(tickles: Sequence[Tickle], errors: Mapping[FourTuple, KernelError]) -> list[FourTuple]:
+    """Return the connections whose first tickle must wait for room in the conntrack table."""
+    firsts = (tickle.connection for tickle in tickles if tickle.is_first)
+    return [flow for flow in firsts if flow in errors and errors[flow].errno == TABLE_IS_FULL]

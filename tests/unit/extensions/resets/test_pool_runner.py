@@ -17,6 +17,7 @@ from pyvrrp.extensions.link.helper_settings import PoolSettings
 from pyvrrp.extensions.resets import pool_runner
 from pyvrrp.extensions.resets.core.pools import Server, Service
 from pyvrrp.extensions.resets.settings import pool_settings
+from pyvrrp.kernel.tables import TABLE_IS_FULL
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import FourTuple
@@ -106,6 +107,30 @@ def test_the_entries_of_a_dead_server_are_replaced_before_its_clients_are_told(m
     assert record(1) not in master.connections, "the backups must drop their copies"
     (told,) = master.state["told"]
     assert (told["address"], told["connections"], told["reason"]) == ("10.0.0.1:80", 1, "it does not answer ARP")
+
+
+@pytest.mark.parametrize(("number", "is_repeated"), [(TABLE_IS_FULL, True), (errno.EPERM, False)])
+def test_only_a_full_conntrack_table_postpones_a_tickle(
+    monkeypatch: pytest.MonkeyPatch, number: int, is_repeated: bool
+) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.kernel.sender.send.return_value = {way(1): KernelError(number, "send", KernelFault.OTHER, "dropped")}
+    master.lose_power()
+    master.run(60)
+    master.kernel.sender.send.reset_mock()
+    master.kernel.sender.send.return_value = {}
+    master.run(30)
+    assert master.told == [way(1)] * is_repeated
+    assert [told["connections"] for told in master.state["told"]] == [1] * is_repeated
+
+
+def test_the_broken_connections_make_room_in_a_full_conntrack_table(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.kernel.receiver.add.side_effect = KernelError(TABLE_IS_FULL, "add", KernelFault.OTHER, "it is full"), None
+    master.lose_power()
+    master.run(12)
+    master.kernel.sender.make_room.assert_called_once_with([way(1)])
+    assert (master.told, master.state["problem"]) == ([way(1)], "")
 
 
 def test_a_client_that_returns_from_the_same_port_gets_no_more_tickles(monkeypatch: pytest.MonkeyPatch) -> None:

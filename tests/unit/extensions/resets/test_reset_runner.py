@@ -20,6 +20,7 @@ from pyvrrp.extensions.resets.core.messages import Report, decode_parts, encode_
 from pyvrrp.extensions.resets.core.situation import Situation
 from pyvrrp.extensions.resets.settings import SettingsMaker
 from pyvrrp.kernel import tcp_sockets
+from pyvrrp.kernel.tables import TABLE_IS_FULL
 from pyvrrp.model.config import Config
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire.connections import FourTuple
@@ -146,3 +147,15 @@ def test_a_vip_that_cannot_be_used_is_a_problem_unless_it_has_moved(kernel: Mock
     run(kernel, resets, link, 1, Report(listed=frozenset({VIP})))
     assert kernel.sender.send.called
     assert ("no such address" in resets._snapshot.problem) == (not has_moved)
+
+
+def test_a_tickle_waits_for_room_in_the_conntrack_table(kernel: Mock) -> None:
+    kernel.sockets = []
+    kernel.sender.send.return_value = {WAITER: KernelError(TABLE_IS_FULL, "send", KernelFault.OTHER, "it is full")}
+    resets, link = director("MASTER")
+    link.heard("192.0.2.2", RESET_LISTS[0], encode_part([RECORDS[4].pack(*WAITER)]))
+    run(kernel, resets, link, 30, Report(listed=frozenset({VIP})))
+    assert resets._snapshot.told == 0
+    kernel.sender.send.return_value = {}
+    run(kernel, resets, link, 5, Report(listed=frozenset({VIP})))
+    assert resets._snapshot.told == 1
