@@ -41,8 +41,8 @@ _ROLES: Final[dict[str, Privileges]] = {
     "checkers": frozenset({"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_NET_BIND_SERVICE", "CAP_DAC_OVERRIDE"}),
     "bfd": frozenset({"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_DAC_OVERRIDE"}),
 }
-_SCRIPTS: Final = frozenset({PROGRAMS})
-"""To launch a script starter, which changes the user and sends the signals."""
+_SCRIPTS: Final = frozenset({PROGRAMS, "CAP_SYS_PTRACE"})
+"""To launch a script starter, which changes the user and sends the signals; to see which sockets a script has."""
 _FIFOS: Final = frozenset({"CAP_CHOWN"})
 _SCHEDULING: Final = frozenset({"CAP_SYS_NICE", "CAP_SYS_RESOURCE", "CAP_IPC_LOCK"})
 _OTHER_NAMESPACES: Final = frozenset({"CAP_SYS_ADMIN", "CAP_SYS_PTRACE"})

@@ -52,7 +52,7 @@ def test_a_reload_that_adds_scripts_replaces_the_worker_without_a_failover(lab: 
         lab.until(lambda: "Reload complete" in lab.daemons["d1"].log(), what="the reload is complete")
     after = workers(lab)
     assert (after["vrrp"] != before["vrrp"], after["checkers"]) == (True, before["checkers"])
-    assert kept(after["vrrp"]) == {"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_DAC_OVERRIDE"}
+    assert kept(after["vrrp"]) == {"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_DAC_OVERRIDE", "CAP_SYS_PTRACE"}
     assert lab.holders("192.0.2.101") == ["d1"], "the new configuration is in effect"
     assert {advert.priority for advert in lab.adverts("d1")} == {150}, "no advertisement of priority 0"
     lab.until(lambda: "VRRP_Script(check) succeeded" in lab.daemons["d1"].log(), what="the script ran")
