@@ -38,7 +38,7 @@
 | running our own functions and programs in a child, with a timeout | `child` |
 | listing and watching all processes of the machine; which are in containers | `processlist`, `process_namespaces` |
 | programs and their listening sockets; listing and resetting their TCP connections | `listeners`, `tcp_sockets` |
-| whether a full table stops the connection of a script | `blocked_scripts` |
+| whether a full table stops a script; whether a server is dead anyway | `blocked_scripts`, `silent_neighbors` |
 | checking a script before it runs; why it cannot run; its user | `scripts`, `file_access`, `obstacles`, `users` |
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
 | limiting the CPU time of repeated work; garbage collection | `throttle`, `garbage` |

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import errno
 import os
+import socket
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
@@ -25,24 +27,37 @@ _SHARED_FOR: Final = 100 * MILLISECOND
 def find_obstacle(pid: int) -> str | None:
     """Return why a connection of this process, or of its children, cannot leave. None if there is no such one.
 
-    A full table alone is no excuse: the script may wait for a server that hangs.
+    A full table alone is no excuse: the script may wait for a server that hangs, or that has no power.
     """
     if not (stopped := _stopped_connections(monotonic() // _SHARED_FOR)):
         return None
     try:
         sockets = set(_open_files(pid))
     except PermissionError:  # without CAP_SYS_PTRACE, the user of the script must be enough
-        with suppress(OSError):
+        try:
             user = Path(f"/proc/{pid}").stat().st_uid
-            return next((reason for connection, reason in stopped if connection.user == user), None)
-        return None
-    return next((reason for connection, reason in stopped if f"socket:[{connection.inode}]" in sockets), None)
+        except OSError:
+            return None
+        own = {connection.server: reason for connection, reason in stopped if connection.user == user}
+    else:
+        own = {connection.server: reason for connection, reason in stopped if f"socket:[{connection.inode}]" in sockets}
+    from pyvrrp.kernel.silent_neighbors import is_silent
+
+    return next((reason for server, reason in own.items() if not is_silent(server)), None)
 
 
 def explain_refusal() -> str | None:
     """Return the reason if the full conntrack table, and not the firewall, has refused a datagram of a script."""
     if (table := tables.dropping_table(CONNTRACK)) and tables.refuses_connections():
         return table.drop_reason
+    return None
+
+
+def explain_missing_port() -> str | None:
+    """Return the reason if no new TCP connection gets a local port."""
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as probe:
+        if probe.connect_ex(("127.0.0.1", 0)) == errno.EADDRNOTAVAIL:  # nothing can listen on port 0
+            return "this machine has no free TCP port (widen the sysctl net.ipv4.ip_local_port_range)"
     return None
 
 

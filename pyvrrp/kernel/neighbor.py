@@ -20,8 +20,9 @@ _RTM_NEWNEIGH, _RTM_DELNEIGH, _RTM_GETNEIGH = 28, 29, 30
 _MESSAGE: Final = Struct("=BxxxiHBB")
 """Family, index of the device, state, flags, type."""
 _DESTINATION, _MAC, _CACHE_INFO, _PROTOCOL, _MORE_FLAGS = 1, 2, 3, 12, 15
-_CONFIRMED: Final = Struct("=I12x")
-"""struct nda_cacheinfo: the clock ticks since the last sign of life."""
+_CONFIRMED, _UPDATED = Struct("=I12x"), Struct("=8xI4x")
+"""struct nda_cacheinfo: the clock ticks since the last sign of life, and since the last change of the state."""
+_ANSWER_SECONDS: Final = 0.5
 _LOOPBACK: Final = 1
 _OUR_PROTOCOL: Final = bytes((18,))
 """It marks the pinned entries, so that the next worker can remove them. `ip` shows it as keepalived."""
@@ -116,12 +117,13 @@ class SignsOfLife:
     It reads their entries once. Addresses are packed. All methods raise KernelError.
     """
 
-    def __init__(self, addresses: Collection[bytes]) -> None:
+    def __init__(self, addresses: Collection[bytes], *, device: int = 0, mark: int = 0) -> None:
+        """`device` and `mark` select the route."""
         self._entries: dict[bytes, tuple[int, _Entry]] = {}
         """The device and the entry of each neighbor that the kernel can ask."""
         if not addresses:
             return
-        packets = [Packet(ip_address(address)) for address in addresses]
+        packets = [Packet(ip_address(address), mark=mark, output_device=device) for address in addresses]
         with closing(Netlink(NETLINK_ROUTE)) as netlink:
             for packet, hop in zip(packets, next_hops(packets), strict=True):
                 if hop is None or hop[1] is not None or hop[0] == _LOOPBACK:
@@ -142,6 +144,13 @@ class SignsOfLife:
             address: _CONFIRMED.unpack(entry.details[_CACHE_INFO])[0] * tick if entry.state & _KNOWN else math.inf
             for address, (_, entry) in self._entries.items()
         }
+
+    def is_overdue(self, address: bytes) -> bool:
+        """Whether the kernel has given up, or lacks the MAC address and has waited for it for a while."""
+        _, entry = self._entries.get(address, (0, _Entry()))
+        if entry.state == _INCOMPLETE:
+            return bool(_UPDATED.unpack(entry.details[_CACHE_INFO])[0] >= _ANSWER_SECONDS * os.sysconf("SC_CLK_TCK"))
+        return entry.state == _FAILED
 
     def ask(self, addresses: Iterable[bytes]) -> None:
         """Let the kernel ask for these neighbors, unless it is already asking."""

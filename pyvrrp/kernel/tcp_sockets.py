@@ -6,7 +6,7 @@ import errno
 import socket
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
@@ -65,6 +65,7 @@ class Connecting(NamedTuple):
 
     user: int
     inode: int
+    server: Address
     info: bytes
     """Its struct tcp_info."""
 
@@ -74,7 +75,9 @@ def read_connecting() -> Iterator[Connecting]:
     for body in _dump((), 1 << _SYN_SENT, _WITH_INFO):
         if (info := attributes(body, _OWNER.size).get(_INFO)) is not None:
             user, inode = _OWNER.unpack_from(body)
-            yield Connecting(user, inode, info)
+            family, _, _, socket_id, _ = _ANSWER.unpack_from(body)
+            server = _ID.unpack(socket_id)[3][: 4 if family == socket.AF_INET else 16].removeprefix(_IPV4_MAPPED)
+            yield Connecting(user, inode, ip_address(server), info)
 
 
 def read_tcp_sockets(addresses: Collection[Address], *, with_closed: bool = False) -> list[TcpSocket]:

@@ -30,7 +30,7 @@ NGINX = """daemon off;
 master_process off;
 pid {path}.pid;
 events {{ worker_connections 1000; }}
-http {{ access_log off; server {{ listen {port}; return 204; }} }}
+http {{ access_log off; client_header_timeout 1h; keepalive_timeout 1h; server {{ listen {port}; return 204; }} }}
 """
 CONNTRACK_MAX = 512
 OUR_KEYWORDS = re.compile(

@@ -15,6 +15,7 @@ import pytest
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome
 from pyvrrp.checkers.runner import run_check
 from pyvrrp.kernel.processes import spawn
+from pyvrrp.kernel.tables import read_neighbors
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck, MiscCheck, PingCheck, TcpCheck, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
@@ -25,7 +26,7 @@ from tests.topology.helpers.lab import VIP, Lab, instance
 from tests.topology.helpers.net import Host, inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.usefixtures("high_priority")]
-COST = 45
+COST = 60
 
 INTERVAL = 0.5
 FLOODED = 512
@@ -183,8 +184,54 @@ def test_a_dead_server_fails_during_a_flood(lab: Lab) -> None:
     assert [type(outcome) for outcome in outcomes] == 6 * [CheckFailed]
 
 
+@pytest.mark.parametrize("table", ["conntrack", "neighbors"])
+def test_a_server_that_answers_no_arp_request_fails_although_no_check_leaves(lab: Lab, table: str) -> None:
+    """A neighbor table that is only nearly full stops nothing, but a SYN that waits for ARP has not left either."""
+    director = lab.hosts["d1"]
+    track_connections(director)
+    with FullTables() as tables:
+        if table == "conntrack":
+            tables.fill_conntrack(director)
+        else:
+            tables.fill_neighbors(4, director)
+            neighbors = read_neighbors(4)
+            assert neighbors is not None
+            tables.set_limit("net.ipv4.neigh.default.gc_thresh3", neighbors.entries * 8 // 7)
+        director.set_sysctls("net.ipv4.neigh.eth0.mcast_solicit=100")  # the checks end before the kernel gives up
+
+        def all_fail() -> bool:
+            return [type(outcome) for outcome in run_checks(director, "192.0.2.99", 80)] == 6 * [CheckFailed]
+
+        lab.until(all_fail, what="each check fails")
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        "port 5432 failed: Cannot assign requested address Is the server running on that host?",
+        "ERROR 2002 (HY000): Can't connect to server on '127.0.0.1' (99)",
+        "Patroni is down: curl: (7) Failed to connect to localhost port 8008",
+    ],
+    ids=["psql", "mariadb", "curl"],
+)
+def test_a_script_without_a_free_port_is_no_verdict(lab: Lab, message: str) -> None:
+    director = lab.hosts["d1"]
+    director.set_sysctls("net.ipv4.ip_local_port_range=40000 40000")
+
+    def run(message: str) -> Outcome:
+        script = Command(("/bin/sh", "-c", 'echo "$0" >&2; exit 3', message))
+        checker = MiscCheck(timing=CheckTiming(), command=script, timeout=30_000 * MILLISECOND)
+        return asyncio.run(run_check(checker, lambda command: spawn(command.words, None, listen=True)))
+
+    with inside(director.namespace):
+        with socket.create_server(("", 40000)):
+            assert isinstance(run(message), CannotCheck)
+            assert isinstance(run("the database is read-only"), CheckFailed)
+        assert isinstance(run(message), CheckFailed)
+
+
 def test_only_a_script_whose_connection_cannot_leave_keeps_its_result(lab: Lab) -> None:
-    """One instance for each script. All pass until the file exists."""
+    """One instance for each script, and a MISC_CHECK. All pass until the file exists."""
     director, flag = lab.hosts["d1"], lab.directory / "peak"
     commands = {
         "timeout": "exec 3<>/dev/tcp/127.0.0.1/7000",
@@ -197,14 +244,22 @@ def test_only_a_script_whose_connection_cannot_leave_keeps_its_result(lab: Lab) 
         script = f"/bin/bash -c 'test ! -e {flag} || {{ {command}; exit; }}'"
         text += f'vrrp_script {name} {{\nscript "{script}"\ninterval 1\ntimeout 3\nuser root\n}}\n'
         text += instance(name, vrid=number, vips=(f"192.0.2.{100 + number}",), more=f"track_script {{\n{name}\n}}")
+    ping = f"/bin/sh -c 'test ! -e {flag} || {{ echo ping: sendmsg: Operation not permitted >&2; exit 1; }}'"
+    server = f'real_server 192.0.2.2 80 {{\nMISC_CHECK {{\nmisc_path "{ping}"\nuser root\n}}\n}}'
+    text += f"virtual_server 192.0.2.101 80 {{\ndelay_loop 1\nprotocol TCP\n{server}\n}}\n"
     track_connections(director)
     lab.start("d1", OURS, text)
     states = lab.daemons["d1"].states
     lab.until(lambda: list(states().values()) == 4 * ["MASTER"], what="all are MASTER")
     with FullTables() as tables:
         tables.fill_conntrack(director)
+        with inside(director.namespace):  # another program of the same user is no excuse
+            stranger = tables.enter_context(socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
+        stranger.setsockopt(socket.IPPROTO_TCP, socket.TCP_SYNCNT, 100)
+        stranger.connect_ex(("127.0.0.1", 7001))
         flag.touch()
         for name in ("timeout", "own_timeout"):
             lab.until_logged("d1", f"Script `{name}`: the conntrack table of this machine is full")
         lab.until(lambda: states()["hangs"] == states()["fails"] == "FAULT", what="the others count")
         assert states()["timeout"] == states()["own_timeout"] == "MASTER"
+        lab.until_logged("d1", "cannot be checked: the conntrack table of this machine is full")

@@ -118,7 +118,7 @@ class CheckersRole(Role[LvsSnapshot]):
         self._runner = Runner(
             self._checks_finished,
             max(1, raise_open_files(MAX_CHECK_DESCRIPTORS) - RESERVED),
-            partial(worker.start_command, mortal=True),
+            partial(worker.start_command, listen=True, mortal=True),
         )
         self._probes = ServerProbes(worker.log)
         self._unanswered = UnansweredClients(self._uses_nat, self._probes.read)

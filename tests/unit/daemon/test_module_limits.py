@@ -83,12 +83,13 @@ def test_a_reload_that_adds_track_gateway_needs_no_module_from_the_disk(tmp_path
 def test_the_first_status_needs_no_module_from_the_disk(tmp_path) -> None:
     """The supervisor imports it late. It has our modules in memory, but must not wait for those of Python."""
     code = f"{SUPERVISOR}\nbefore = set(sys.modules)\nimport pyvrrp.observe.status, pyvrrp.site.disabled_ipv6"
-    code += ", pyvrrp.kernel.tables"
+    code += ", pyvrrp.kernel.tables, pyvrrp.kernel.silent_neighbors"
     assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()
 
 
 @pytest.mark.slow
 def test_a_full_table_needs_no_module_from_the_disk(tmp_path) -> None:
     late = "import pyvrrp.kernel.bypass, pyvrrp.kernel.blocked_scripts, pyvrrp.kernel.tcp_sockets"
+    late += ", pyvrrp.kernel.silent_neighbors"
     code = f"{WORKER.format('vrrp')}\nbefore = set(sys.modules)\n{late}"
     assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()
