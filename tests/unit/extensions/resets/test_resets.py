@@ -107,6 +107,15 @@ def test_show_has_the_newest_resets_and_claims_only_what_was_sent() -> None:
     assert server.text in later.text
 
 
+def test_show_names_each_real_server_of_a_dead_machine() -> None:
+    addresses = ("10.0.0.1:80", "10.0.0.1:443", "[fd00::1]:80")
+    servers = tuple(
+        ResetServer(address=each, reason="it has left the pool", connections=2, at=20) for each in addresses
+    )
+    news = ResetsSnapshot(instance="web", real_servers=servers).view.news
+    assert all(server.text in news for server in servers)
+
+
 def test_show_warns_beyond_the_limit() -> None:
     view = ResetsSnapshot(instance="web", listed=50_000, left_out=7, has_partner=True).view
     assert view.is_news
