@@ -28,6 +28,8 @@ class Snmpd:
         )
         self._traps = directory / f"{host.name}.traps"
         self._traps.touch()
+        self._environment = ["env", f"SNMP_PERSISTENT_DIR={directory}/{host.name}.snmp"]
+        """Otherwise all programs of Net-SNMP write into /var/lib/snmp of this machine."""
         self._processes: list[subprocess.Popen[bytes]] = []
         host.set_link("lo", up=True)
 
@@ -49,7 +51,10 @@ class Snmpd:
         environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "MIBS": ""}
         self._processes.append(
             subprocess.Popen(
-                self.host.command(*command), env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+                self.host.command(*self._environment, *command),
+                env=environment,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
             )
         )
 
@@ -62,14 +67,15 @@ class Snmpd:
     def walk(self, root: str) -> dict[str, str]:
         """Types and values below an identifier, by name."""
         options = ["-v2c", "-c", "private", "-On", "-m", "", "-t", "5", "-r", "0"]
-        lines = self.host.run("snmpwalk", *options, REQUESTS, root, check=False).splitlines()
+        lines = self.host.run(*self._environment, "snmpwalk", *options, REQUESTS, root, check=False).splitlines()
         named = (line.partition(" = ") for line in lines if line.startswith(f".{root}."))
         return {name: value for name, _, value in named if not value.startswith("No ")}
 
     def set(self, name: str, value: int) -> bool:
         """Write an INTEGER. Returns whether that is allowed."""
         options = ["-v2c", "-c", "private", "-On", "-m", "", "-t", "5", "-r", "0"]
-        return " = INTEGER: " in self.host.run("snmpset", *options, REQUESTS, name, "i", str(value), check=False)
+        command = [*self._environment, "snmpset", *options, REQUESTS, name, "i", str(value)]
+        return " = INTEGER: " in self.host.run(*command, check=False)
 
     def traps(self) -> str:
         """The received traps."""
