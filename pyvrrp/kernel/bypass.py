@@ -22,7 +22,7 @@ from pyvrrp.core.vrrp.bypass import Admission, Copies, FirewallDrops, Surroundin
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf, route_lookups, tables, timestamps
 from pyvrrp.kernel.neighbor import NeighborEntries
-from pyvrrp.kernel.raw_sockets import QUEUE_PRIORITY, mac_address
+from pyvrrp.kernel.raw_sockets import QUEUE_PRIORITY, Datagram, Outgoing, mac_address
 from pyvrrp.kernel.socket_buffers import set_receive_buffer, set_send_buffer
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.timer import monotonic
@@ -36,7 +36,6 @@ from pyvrrp.wire.vrrp import AH_LENGTH
 if TYPE_CHECKING:
     from pyvrrp.core.notes import Log
     from pyvrrp.core.vrrp.messages import InterfaceFacts
-    from pyvrrp.kernel.packets import Datagram, Outgoing
     from pyvrrp.model.vrrp import VrrpInstance
 
 _OPEN_FOR: Final = 5 * SECOND
