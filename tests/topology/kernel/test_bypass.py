@@ -164,6 +164,16 @@ def test_advertisements_pass_full_tables_once(site: Site, version: int, protocol
     assert receiver.hop_limits == {64 if version == 6 and unicast else 255}
 
 
+def test_nothing_changes_while_the_tables_have_room(site: Site) -> None:
+    directors = site.pair(unicast=True)
+    site.deliver(2)
+    for director in directors:
+        assert director.packets._bypass is None
+        assert director.count_packet_sockets() == 1, "the one for gratuitous ARP"
+        assert director.host.run("nft", "list", "ruleset") == ""
+        assert "extern_learn" not in director.host.run("ip", "neighbor", "show", "nud", "all")
+
+
 def test_the_packet_socket_closes_when_the_table_has_room(site: Site) -> None:
     _, receiver = site.pair()
     site.fill()
