@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, Netlink, attribute, attributes
-from pyvrrp.kernel.route_lookups import Packet, next_hops
+from pyvrrp.kernel.route_lookups import Packet, next_neighbors
 from pyvrrp.net import Address, family
 from pyvrrp.time_units import SECOND
 
@@ -125,8 +125,8 @@ class SignsOfLife:
             return
         packets = [Packet(ip_address(address), mark=mark, output_device=device) for address in addresses]
         with closing(Netlink(NETLINK_ROUTE)) as netlink:
-            for packet, hop in zip(packets, next_hops(packets), strict=True):
-                if hop is None or hop[1] is not None or hop[0] == _LOOPBACK:
+            for packet, hop in zip(packets, next_neighbors(packets), strict=True):
+                if hop is None or hop[1] != packet.destination or hop[0] == _LOOPBACK:
                     continue
                 entry = _read_entry(netlink, hop[0], packet.destination)
                 if entry.state == _NONE and not entry.flags & _PINNED:

@@ -27,6 +27,7 @@ from pyvrrp.kernel.route_messages import (
     RTA_PRIORITY,
     RTA_SRC,
     RTA_TABLE,
+    RTA_VIA,
     RTM_GETROUTE,
     RTM_GETRULE,
     RTMSG,
@@ -116,6 +117,22 @@ def default_gateways_on(device: int, own_addresses: Sequence[Address]) -> tuple[
 def next_hops(packets: Sequence[Packet]) -> list[tuple[int, Address | None] | None]:
     """Return the device and the gateway for each packet; None if it has no route. Raises KernelError."""
     return [None if answer is None else _hop(attributes(answer, RTMSG.size)) for answer in _ask_each(packets, 0)]
+
+
+def next_neighbors(packets: Sequence[Packet]) -> list[tuple[int, Address] | None]:
+    """Return the device and the neighbor that get each packet; None if it has no route. Raises KernelError.
+
+    Unlike `next_hops`, it knows the IPv6 routers of IPv4 routes, as with BGP unnumbered.
+    """
+
+    def decode(found: dict[int, bytes], destination: Address) -> tuple[int, Address]:
+        device, gateway = _hop(found)
+        return device, ip_address(found[RTA_VIA][2:]) if RTA_VIA in found else gateway or destination
+
+    return [
+        None if answer is None else decode(attributes(answer, RTMSG.size), packet.destination)
+        for packet, answer in zip(packets, _ask_each(packets, 0), strict=True)
+    ]
 
 
 def _hop(found: dict[int, bytes]) -> tuple[int, Address | None]:

@@ -41,3 +41,15 @@ def test_only_a_neighbor_that_is_asked_can_be_silent(prefix: str, length: int, d
         net.switch.run_ip(f"link set {net.port(host, 'eth0')} master br0")
         until(lambda: ask() < SECOND, "it answers again")
         assert "PERMANENT" in director.run("ip", "neighbor", "show", static)
+
+
+def test_an_ipv4_server_behind_an_ipv6_router_is_no_neighbor() -> None:
+    """It answers no ARP request, so the clients of such a server were reset when it was drained."""
+    with closing(Net()) as net:
+        net.add_bridge("br0")
+        director = net.add_host("director")
+        net.connect(director, "eth0", "br0", "192.0.2.1/24")
+        director.run_ip("route add 10.0.0.0/24 via inet6 fe80::2 dev eth0")
+        with inside(director.namespace):
+            for _ in range(2):  # the first one creates the missing entries
+                assert SignsOfLife([ip_address("10.0.0.1").packed]).read_ages() == {}
