@@ -4,6 +4,7 @@ import asyncio
 import io
 import json
 import os
+import re
 import subprocess
 import sys
 import time
@@ -194,3 +195,9 @@ async def test_late_answers_pass_and_lost_ones_fail(lab_modules, monkeypatch, lo
     result = await EcmpScenario(lab).traffic()
     assert result.text.endswith(f"{2 * RATE} new ones answered, {lost} lost")
     assert result.ok == (not lost)
+
+
+def test_the_script_for_the_picture_copies_files_that_exist() -> None:
+    found = re.search(r"(?m)^cp (\S+)/\{(\S+)\} ", (LAB / "picture").read_text())
+    assert found is not None
+    assert [name for name in found[2].split(",") if not (LAB.parents[1] / found[1] / name).exists()] == []
