@@ -38,12 +38,15 @@ def find_obstacle(pid: int) -> str | None:
             user = Path(f"/proc/{pid}").stat().st_uid
         except OSError:
             return None
-        own = {connection.server: reason for connection, reason in stopped if connection.user == user}
+        own = [(connection, reason) for connection, reason in stopped if connection.user == user]
     else:
-        own = {connection.server: reason for connection, reason in stopped if f"socket:[{connection.inode}]" in sockets}
+        own = [(connection, reason) for connection, reason in stopped if f"socket:[{connection.inode}]" in sockets]
     from pyvrrp.kernel.silent_neighbors import is_silent
 
-    return next((reason for server, reason in own.items() if not is_silent(server)), None)
+    for (source, server, device), reason in {(one.source, one.server, one.device): why for one, why in own}.items():
+        if not is_silent(server, source=source, device=device):
+            return reason
+    return None
 
 
 def explain_refusal() -> str | None:

@@ -7,6 +7,7 @@ from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.neighbor import SignsOfLife
+from pyvrrp.kernel.route_lookups import Packet, next_neighbors
 from pyvrrp.kernel.tables import read_neighbors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import Address
@@ -18,14 +19,17 @@ _QUESTIONS_PER_SECOND: Final = 5
 _asked_at: Final = deque[Micros](_QUESTIONS_PER_SECOND * [-SECOND], maxlen=_QUESTIONS_PER_SECOND)
 
 
-def is_silent(address: Address, *, device: int = 0, mark: int = 0) -> bool:
-    """Whether the kernel has asked for this neighbor in vain. It also lets the kernel ask again, for the next call.
+def is_silent(server: Address, *, source: Address | None = None, device: int = 0, mark: int = 0) -> bool:
+    """Whether the kernel has asked in vain for this server, or for the router that leads to it.
 
-    False if that proves nothing, as for a server behind a router.
+    It also lets the kernel ask again, for the next call. False if that proves nothing, as with a static entry.
     """
-    if address.version == 6 and (table := read_neighbors(6)) is not None and table.is_full:
-        return False  # a solicitation needs a second entry, for its multicast group
     try:
+        if (hop := next_neighbors([Packet(server, source, mark=mark, output_device=device)])[0]) is None:
+            return False
+        device, address = hop
+        if address.version == 6 and (table := read_neighbors(6)) is not None and table.is_full:
+            return False  # a solicitation needs a second entry, for its multicast group
         signs = SignsOfLife([address.packed], device=device, mark=mark)
         if signs.read_ages().get(address.packed, 0) >= _ASK_AFTER and monotonic() - _asked_at[0] >= SECOND:
             _asked_at.append(monotonic())

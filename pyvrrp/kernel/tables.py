@@ -24,8 +24,8 @@ _THRESH2, _THRESH3, _CONFIG, _STATS = 3, 4, 5, 7
 _NUMBER: Final = Struct("=I")
 _ENTRIES: Final = Struct("=4xI")
 """The beginning of struct ndt_config."""
-_FORCED_RUNS: Final = Struct("=72xQ")
-"""The beginning of struct ndt_stats: how often the table had more than gc_thresh2 entries."""
+_FORCED_RUNS, _OVERFLOWS = Struct("=72xQ"), Struct("=80xQ")
+"""struct ndt_stats: how often the table had more than gc_thresh2 entries, and how often it has refused one."""
 _RECENT: Final = 10 * SECOND
 _PROBES: Final = 16
 """Whether the kernel can evict an entry for a new connection depends on its ports, so one probe says little."""
@@ -42,18 +42,22 @@ def read_conntrack() -> KernelTable | None:
     return KernelTable(CONNTRACK, entries, limit) if limit else None
 
 
-def read_neighbors(version: int) -> KernelTable | None:
-    """None if it cannot be read. Unlike /proc, netlink has these numbers in each network namespace."""
+def _describe_neighbors(version: int) -> dict[int, bytes]:
+    """Empty if the table cannot be read. Unlike /proc, netlink has these numbers in each network namespace."""
     request = _REQUEST.pack(AF_INET if version == 4 else AF_INET6)
     try:
         with closing(Netlink(NETLINK_ROUTE)) as netlink:
             # The first message is about the table. The others, one for each device, are not read.
             bodies = next(netlink.dump_in_parts(_RTM_GETNEIGHTBL, request, "read the neighbor table"), [])
     except KernelError:
+        return {}
+    return attributes(bodies[0], _REQUEST.size) if bodies else {}
+
+
+def read_neighbors(version: int) -> KernelTable | None:
+    """None if it cannot be read."""
+    if not (found := _describe_neighbors(version)):
         return None
-    if not bodies:
-        return None
-    found = attributes(bodies[0], _REQUEST.size)
     (entries,), (limit,) = _ENTRIES.unpack_from(found[_CONFIG]), _NUMBER.unpack(found[_THRESH3])
     if _FORCED_RUNS.unpack_from(found[_STATS]) == (0,):
         # More entries can only be permanent ones, or those of a routing daemon. They do not count for the limit.
@@ -72,33 +76,38 @@ def count_conntrack_drops() -> int | None:
     return sum(int(cpu[column], 16) for cpu in cpus)
 
 
+def _count_overflows(version: int) -> int | None:
+    """How many entries a neighbor table has refused. None if it cannot be read."""
+    found = _describe_neighbors(version)
+    return _OVERFLOWS.unpack_from(found[_STATS])[0] if found else None
+
+
 class _Drops:
-    """Notices when the kernel's counter of dropped packets changes."""
+    """Notices when the kernel's counter of the packets that a table has dropped changes."""
 
     def __init__(self) -> None:
         self._count = 0
         self._changed_at: Micros = -_RECENT
 
-    def are_recent(self) -> bool | None:
+    def are_recent(self, count: int | None) -> bool | None:
         """None if the kernel has no counter. For the first call, all earlier drops are recent."""
-        if (count := count_conntrack_drops()) is None:
+        if count is None:
             return None
         if count != self._count:
             self._count, self._changed_at = count, monotonic()
         return monotonic() - self._changed_at < _RECENT
 
 
-_drops: Final = _Drops()
+_drops: Final = {name: _Drops() for name in (CONNTRACK, *NEIGHBORS.values())}
 
 
 def dropping_table(name: str) -> KernelTable | None:
     """The table with this name, if it can be the reason why a packet of the last seconds has not left."""
-    if name != CONNTRACK:
-        table = read_neighbors(4 if name == NEIGHBORS[4] else 6)
-        return table if table is not None and table.is_nearly_full else None  # it gains and loses entries quickly
-    if (table := read_conntrack()) is None or not table.is_nearly_full:
+    version = 4 if name == NEIGHBORS[4] else 6
+    table = read_conntrack() if name == CONNTRACK else read_neighbors(version)
+    if table is None or not table.is_nearly_full:  # it gains and loses entries quickly
         return None
-    has_dropped = _drops.are_recent()
+    has_dropped = _drops[name].are_recent(count_conntrack_drops() if name == CONNTRACK else _count_overflows(version))
     return table if has_dropped or (has_dropped is None and table.is_full) else None
 
 

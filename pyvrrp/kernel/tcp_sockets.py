@@ -23,8 +23,8 @@ _REQUEST: Final = Struct("=BBBxI48s")
 """struct inet_diag_req_v2: family, protocol, wanted attributes, states, and the id of a socket."""
 _ANSWER: Final = Struct("=BBxB48s16xI")
 """struct inet_diag_msg: family, state, unanswered retransmissions or probes, the id of the socket, and its inode."""
-_OWNER: Final = Struct("=64xII")
-"""The same struct: the user of the socket, and its inode."""
+_OWNER: Final = Struct("=40xI20xII")
+"""The same struct: the device to which the socket is bound, its user, and its inode."""
 _INFO, _WITH_INFO, _SYN_SENT = 2, 1 << 1, 2
 _ID: Final = Struct("!HH16s16s12x")
 """struct inet_diag_sockid: local and remote port, local and remote address."""
@@ -65,7 +65,10 @@ class Connecting(NamedTuple):
 
     user: int
     inode: int
+    source: Address
     server: Address
+    device: int
+    """0 for any."""
     info: bytes
     """Its struct tcp_info."""
 
@@ -74,10 +77,11 @@ def read_connecting() -> Iterator[Connecting]:
     """Raises KernelError."""
     for body in _dump((), 1 << _SYN_SENT, _WITH_INFO):
         if (info := attributes(body, _OWNER.size).get(_INFO)) is not None:
-            user, inode = _OWNER.unpack_from(body)
+            device, user, inode = _OWNER.unpack_from(body)
             family, _, _, socket_id, _ = _ANSWER.unpack_from(body)
-            server = _ID.unpack(socket_id)[3][: 4 if family == socket.AF_INET else 16].removeprefix(_IPV4_MAPPED)
-            yield Connecting(user, inode, ip_address(server), info)
+            size = 4 if family == socket.AF_INET else 16
+            source, server = (ip_address(end[:size].removeprefix(_IPV4_MAPPED)) for end in _ID.unpack(socket_id)[2:])
+            yield Connecting(user, inode, source, server, device, info)
 
 
 def read_tcp_sockets(addresses: Collection[Address], *, with_closed: bool = False) -> list[TcpSocket]:

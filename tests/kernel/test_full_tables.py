@@ -15,7 +15,6 @@ import pytest
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome
 from pyvrrp.checkers.runner import run_check
 from pyvrrp.kernel.processes import spawn
-from pyvrrp.kernel.tables import read_neighbors
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck, MiscCheck, PingCheck, TcpCheck, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
@@ -26,7 +25,7 @@ from tests.topology.helpers.lab import VIP, Lab, instance
 from tests.topology.helpers.net import Host, inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.usefixtures("high_priority")]
-COST = 60
+COST = 100
 
 INTERVAL = 0.5
 FLOODED = 512
@@ -115,11 +114,12 @@ def test_full_neighbor_tables_cause_no_split_brain(lab: Lab, version: int, unica
 # ---- Health checks.
 
 
-def run_checks(host: Host, target: str, port: int) -> list[Outcome]:
+def run_checks(host: Host, target: str, port: int, *, source: str | None = None) -> list[Outcome]:
     """Each kind of check, and TCP also with a timeout that ends before the second SYN."""
+    endpoint, bindto = Endpoint(ip_address(target), port), source and Endpoint(ip_address(source), 0)
 
     def options(milliseconds: int) -> dict[str, object]:
-        connect = ConnectOptions(target=Endpoint(ip_address(target), port), connect_timeout=milliseconds * MILLISECOND)
+        connect = ConnectOptions(target=endpoint, bindto=bindto, connect_timeout=milliseconds * MILLISECOND)
         return {"timing": CheckTiming(), "connect": connect}
 
     checkers = [
@@ -193,16 +193,47 @@ def test_a_server_that_answers_no_arp_request_fails_although_no_check_leaves(lab
         if table == "conntrack":
             tables.fill_conntrack(director)
         else:
-            tables.fill_neighbors(4, director)
-            neighbors = read_neighbors(4)
-            assert neighbors is not None
-            tables.set_limit("net.ipv4.neigh.default.gc_thresh3", neighbors.entries * 8 // 7)
+            tables.crowd_neighbors(director)
         director.set_sysctls("net.ipv4.neigh.eth0.mcast_solicit=100")  # the checks end before the kernel gives up
 
         def all_fail() -> bool:
             return [type(outcome) for outcome in run_checks(director, "192.0.2.99", 80)] == 6 * [CheckFailed]
 
         lab.until(all_fail, what="each check fails")
+
+
+@pytest.mark.parametrize("router", ["192.0.2.99", pytest.param("inet6 fe80::99", marks=pytest.mark.release)])
+def test_a_router_that_is_silent_fails_the_checks_although_none_leaves(lab: Lab, router: str) -> None:
+    """The uplink of a gateway. Its rule for the source address outranks the main table, whose router answers."""
+    director, server = lab.hosts["d1"], "198.51.100.9"
+    track_connections(director)
+    director.run_ip(f"route add default via {lab.address('d2')}", f"route add 0.0.0.0/0 via {router} dev eth0 table 7")
+    director.set_sysctls(*(f"net.ipv{version}.neigh.eth0.mcast_solicit=100" for version in (4, 6)))
+
+    def all_are(kind: type) -> bool:
+        outcomes = run_checks(director, server, 80, source=lab.address("d1"))
+        return [type(outcome) for outcome in outcomes] == 6 * [kind]
+
+    with FullTables() as tables:
+        tables.fill_conntrack(director)
+        assert all_are(CannotCheck)
+        director.run_ip(f"rule add from {lab.address('d1')} to {server} table 7")
+        lab.until(lambda: all_are(CheckFailed), what="each check fails")
+
+
+def test_a_neighbor_table_that_refuses_no_entry_is_no_excuse(lab: Lab) -> None:
+    """A queue without room stands for a firewall, which the guest lacks."""
+    director = lab.hosts["d1"]
+    director.run_ip("link add out type dummy", "link set out up", "route add 198.51.100.0/24 dev out")
+    director.run("tc", "qdisc", "add", "dev", "out", "root", "pfifo", "limit", "0")
+
+    def connections_fail() -> bool:
+        early, late, *_, script = run_checks(director, "198.51.100.9", 80)
+        return {type(outcome) for outcome in (early, late, script)} == {CheckFailed}
+
+    with FullTables() as tables:
+        tables.crowd_neighbors(director)
+        lab.until(connections_fail, what="the checks with TCP fail")
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ import socket
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+from pyvrrp.kernel.tables import read_neighbors
 from tests.topology.helpers.net import Host, inside
 
 LIMIT = 64
@@ -60,3 +61,10 @@ class FullTables(ExitStack):
         family = socket.AF_INET if version == 4 else socket.AF_INET6
         with inside(host.namespace), socket.socket(family, socket.SOCK_DGRAM) as one_more, suppress(OSError):
             one_more.sendto(b"", (network.format(2 * LIMIT), 9))
+
+    def crowd_neighbors(self, host: Host) -> None:
+        """The IPv4 neighbor table is nearly full, and has room for new entries."""
+        self.fill_neighbors(4, host)
+        neighbors = read_neighbors(4)
+        assert neighbors is not None
+        self.set_limit("net.ipv4.neigh.default.gc_thresh3", neighbors.entries * 8 // 7)
