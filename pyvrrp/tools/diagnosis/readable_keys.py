@@ -16,8 +16,8 @@ from pyvrrp.kernel.file_access import FileUser
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 
-_ANYBODY: Final = FileUser(65533, 65534, ())
-"""A user that owns no file, in the group nogroup."""
+_ANYBODY: Final = FileUser(65533, 65533, ())
+"""A user and a group that own no file."""
 
 
 def with_readable_keys(case: Case, problems: Iterable[ConfigProblem]) -> Iterator[ConfigProblem]:
