@@ -124,6 +124,17 @@ def open_connection(site: MonitoredSite) -> None:
     assert client.stdout.readline() == b"open\n"
 
 
+def crowd_neighbors(site: MonitoredSite) -> None:
+    """Active hosts take 900 of the 1,024 entries. Both directors report that, because they share the kernel."""
+    if os.environ.get("UML") == "host":
+        pytest.skip("the test fills a table of all namespaces, so it runs only in a guest kernel")
+    site.run("a", "sysctl -w net.ipv4.neigh.eth1.base_reachable_time_ms=1000000")
+    entry = "neighbor add 10.8.{}.{} lladdr 02:00:00:00:00:99 dev eth1 nud reachable\n"
+    (site.folder / "hosts").write_text("".join(entry.format(*divmod(number, 256)) for number in range(900)))
+    site.run("a", f"ip -batch {site.folder}/hosts")
+    site.stack.callback(site.run, "a", "ip neighbor flush dev eth1")
+
+
 def remove_ipvs(site: MonitoredSite) -> None:
     """The daemons start again on a kernel that cannot load the module."""
     if os.environ.get("UML") == "host":

@@ -312,6 +312,11 @@ TABLE = [
         "some", "RealServerSendsNoAnswer!", "", "20"),
     Row("all servers lose their routes", POOL, [on("s1 s2", "ip route del default")],
         "none", "ClientsGetNoAnswer!", "", "20"),
+    Row("DR servers lack a route to one client", replace(POOL, edits=(("ab", "lb_kind NAT", "lb_kind DR"),)),
+        [on("s1 s2", f"ip address add {VIP}/32 dev lo; ip route add blackhole {CLIENT}")],
+        "none", "ClientsGetNoAnswer", "", "00", unknown=NO_HISTORY),  # for five minutes, it looks like a port scan
+    Row("neighbor table nearly full", POOL, [do.crowd_neighbors],
+        "all", "KernelTableNearlyFull", "", "11"),
     Row("servers are full", POOL, [reload("ba", "HTTP_GET", "uthreshold 1\nHTTP_GET")],
         "none", "VirtualServerFull!", "", "20"),
     Row("kernel refuses a scheduler", POOL, [reload("b", "lb_algo wrr", "lb_algo twos")],
