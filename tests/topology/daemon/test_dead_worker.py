@@ -133,7 +133,7 @@ def test_a_restart_waits_until_processes_can_be_started(program: Path, director:
     """None can be started from the moment at which the new program begins."""
     lab, held = director.lab, tmp_path / "held"
     insert(program, f"import os, sys, time; held = {str(held)!r}")
-    insert(program, "while os.path.exists(held) and '--restart-test' not in sys.argv: time.sleep(0.01)", 2)
+    insert(program, "while os.path.exists(held) and 'PYVRRP_TAKE_OVER' in os.environ: time.sleep(0.01)", 2)
     director.start(instance(priority=150, interval=CALM))
     worker = director.worker
     held.touch()

@@ -242,9 +242,9 @@ def test_a_script_of_another_user_with_a_failover_test_and_a_service_that_hangs(
 @columns("four")
 def test_a_reload_a_restart_and_a_drain(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
-    configure(site, web("keep_connections", excluded="192.0.2.11/24"))
+    configure(site, web(LINK, excluded="192.0.2.11/24"))
     site.start()
-    configure(site, CHECK + web(TRACK + "keep_connections"))  # the first script needs a new worker
+    configure(site, CHECK + web(TRACK + LINK))  # the first script needs a new worker
     for name in (SECOND, FIRST):
         site.pyvrrp(name, "reload")
     site.until_served(FIRST, VIP, VIP_6)
@@ -261,7 +261,7 @@ def test_a_reload_a_restart_and_a_drain(site: ConfinedSite) -> None:
 @columns("guide")
 def test_use_vmac_with_a_drain(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
-    text = instance("four", interval=1, vips=(f"{VIP}/24",), more="use_vmac\n keep_connections")
+    text = instance("four", interval=1, vips=(f"{VIP}/24",), more="use_vmac\n" + LINK)
     text += instance("six", interval=1, vips=("fe80::10/64", f"{VIP_6}/64"), more="use_vmac")
     configure(site, text + sync_group("web", "four", "six"))
     for name in DIRECTORS:  # as doctor advises; otherwise ARP requests reveal the real MAC address
@@ -329,6 +329,12 @@ def test_keep_connections(site: ConfinedSite) -> None:
     for name in DIRECTORS:
         site.run(name, f"sysctl -w net.ipv4.ip_forward=1; nft {shlex.quote(FIREWALL)}")
     configure(site, web("keep_connections", excluded=f"{GATEWAY}/24 dev eth1"))
+    if site.confinement == "four":  # without auth_hmac, the link needs a port below 1024
+        site.launch(FIRST)
+        site.until_logged(FIRST, "--cap-add NET_BIND_SERVICE")
+        assert "--cap-add NET_BIND_SERVICE" in site.pyvrrp(FIRST, "doctor --listen 0", status=1)
+        site.stop(FIRST)
+        site.container = replace(site.container, capabilities=site.container.capabilities | {"NET_BIND_SERVICE"})
     site.start()
     connection = site.connect(SERVER_ADDRESS)
     assert request(connection) == SERVER

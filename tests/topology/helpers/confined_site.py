@@ -89,7 +89,7 @@ class ConfinedSite(Machines):
     # The daemons
 
     def write(self, name: str, path: str, text: str) -> None:
-        self.run(name, f"umask 077; printf %s {shlex.quote(text)} > {path}")
+        self.run(name, f"printf %s {shlex.quote(text)} > {path}; chmod 600 {path}")
 
     def share_processes(self) -> None:
         """Give later containers the option `--pid host`."""

@@ -45,7 +45,7 @@ class Conntrack:
         monkeypatch.setattr(tables, "count_conntrack_drops", lambda: next(self._drops) if self.is_dropping else -1)
 
 
-class Director:
+class BypassDirector:
     """The sockets of one instance."""
 
     def __init__(self, lab: Lab, name: str, version: int, *, unicast: bool, vip: str = "", protocol: int) -> None:
@@ -108,21 +108,21 @@ class Director:
         self.host.run("nft", f"delete table inet {table}")
 
 
-class Site:
+class BypassSite:
     def __init__(self, lab: Lab, conntrack: Conntrack) -> None:
         self.lab, self.conntrack = lab, conntrack
-        self.directors: list[Director] = []
+        self.directors: list[BypassDirector] = []
 
     def pair(
         self, version: int = 4, *, unicast: bool = False, protocol: int = IPPROTO_VRRP, other_vip: str = ""
-    ) -> list[Director]:
+    ) -> list[BypassDirector]:
         """d1 sends, and d2 receives."""
         for name, vip in (("d1", other_vip), ("d2", "")):
-            self.directors.append(Director(self.lab, name, version, unicast=unicast, vip=vip, protocol=protocol))
+            self.directors.append(BypassDirector(self.lab, name, version, unicast=unicast, vip=vip, protocol=protocol))
         self.deliver(1)
         return self.directors
 
-    def fill(self, *directors: Director) -> None:
+    def fill(self, *directors: BypassDirector) -> None:
         for director in directors:
             director.drop("conntrack", "input", "output")
         self.conntrack.entries, self.conntrack.is_dropping = LIMIT, True
@@ -139,8 +139,8 @@ class Site:
 
 
 @pytest.fixture
-def site(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
-    made = Site(lab, Conntrack(monkeypatch))
+def site(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> Iterator[BypassSite]:
+    made = BypassSite(lab, Conntrack(monkeypatch))
     yield made
     for director in made.directors:
         with inside(director.host.namespace):
@@ -149,7 +149,7 @@ def site(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
 
 @pytest.mark.parametrize("unicast", [False, True], ids=["multicast", "unicast"])
 @pytest.mark.parametrize(("version", "protocol"), [(4, IPPROTO_VRRP), (4, IPPROTO_AH), (6, IPPROTO_VRRP)])
-def test_advertisements_pass_full_tables_once(site: Site, version: int, protocol: int, unicast: bool) -> None:
+def test_advertisements_pass_full_tables_once(site: BypassSite, version: int, protocol: int, unicast: bool) -> None:
     sender, receiver = site.pair(version, unicast=unicast, protocol=protocol)
     assert [director.count_packet_sockets() for director in site.directors] == [1, 1], "only for gratuitous ARP"
     site.fill(sender)
@@ -164,7 +164,7 @@ def test_advertisements_pass_full_tables_once(site: Site, version: int, protocol
     assert receiver.hop_limits == {64 if version == 6 and unicast else 255}
 
 
-def test_nothing_changes_while_the_tables_have_room(site: Site) -> None:
+def test_nothing_changes_while_the_tables_have_room(site: BypassSite) -> None:
     directors = site.pair(unicast=True)
     site.deliver(2)
     for director in directors:
@@ -174,7 +174,7 @@ def test_nothing_changes_while_the_tables_have_room(site: Site) -> None:
         assert "extern_learn" not in director.host.run("ip", "neighbor", "show", "nud", "all")
 
 
-def test_the_packet_socket_closes_when_the_table_has_room(site: Site) -> None:
+def test_the_packet_socket_closes_when_the_table_has_room(site: BypassSite) -> None:
     _, receiver = site.pair()
     site.fill()
     site.conntrack.entries = 10
@@ -185,7 +185,7 @@ def test_the_packet_socket_closes_when_the_table_has_room(site: Site) -> None:
 
 
 @pytest.mark.parametrize("entries", [10, LIMIT], ids=["room", "a flood that conntrack evicts"])
-def test_a_firewall_that_stops_our_advertisements_still_does(site: Site, entries: int) -> None:
+def test_a_firewall_that_stops_our_advertisements_still_does(site: BypassSite, entries: int) -> None:
     sender, _ = site.pair()
     site.conntrack.entries = entries
     sender.drop("firewall", "output")
@@ -200,7 +200,7 @@ def test_a_firewall_that_stops_our_advertisements_still_does(site: Site, entries
     site.deliver(4)
 
 
-def test_a_firewall_that_stops_a_sender_of_our_vip_still_does(site: Site) -> None:
+def test_a_firewall_that_stops_a_sender_of_our_vip_still_does(site: BypassSite) -> None:
     sender, receiver = site.pair()
     site.conntrack.entries = LIMIT
     site.until_open()
@@ -212,7 +212,7 @@ def test_a_firewall_that_stops_a_sender_of_our_vip_still_does(site: Site) -> Non
         assert 200 not in receiver.read()
 
 
-def test_another_cluster_stays_behind_the_firewall(site: Site) -> None:
+def test_another_cluster_stays_behind_the_firewall(site: BypassSite) -> None:
     sender, receiver = site.pair(other_vip="192.0.2.77")
     site.fill(receiver)
     sender.send(200)
@@ -220,7 +220,7 @@ def test_another_cluster_stays_behind_the_firewall(site: Site) -> None:
     assert 200 not in receiver.read()
 
 
-def test_forged_icmp_errors_stop_no_advertisement(site: Site) -> None:
+def test_forged_icmp_errors_stop_no_advertisement(site: BypassSite) -> None:
     sender, receiver = site.pair()
     quoted = encode_ipv4_header(IPv4Address("224.0.0.18"), receiver.address, 1, 8) + bytes(8)
     unreachable = b"\x03\x02" + checksum(b"\x03\x02" + bytes(6) + quoted).to_bytes(2) + bytes(4) + quoted
@@ -236,7 +236,7 @@ def test_forged_icmp_errors_stop_no_advertisement(site: Site) -> None:
         assert not select.select(sender.packets.filenos(), [], [], 0)[0]
 
 
-def test_a_firewall_may_accept_only_tracked_advertisements(site: Site) -> None:
+def test_a_firewall_may_accept_only_tracked_advertisements(site: BypassSite) -> None:
     """Older versions of firewalld write such rules. So the daemon must never exempt its packets with notrack."""
     _, receiver = site.pair()
     receiver.drop("firewall", "input", match="ct state != new")

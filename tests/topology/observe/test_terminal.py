@@ -35,7 +35,7 @@ virtual_server 192.0.2.50 80 {{
     protocol TCP
     real_server 192.0.2.1 81 {{
         MISC_CHECK {{
-            misc_path "/bin/false {NAME}"
+            misc_path "FOLDER/{NAME}"
         }}
     }}
 }}
@@ -147,7 +147,9 @@ def on_terminals(commands: list[list[str]]) -> list[str]:
 def test_no_command_passes_control_characters(lab: Lab, tmp_path: Path) -> None:
     assert sorted(leaves(get_command(app))) == sorted({*WITH_NAME, *OTHERS}), "a command is missing in this test"
     recording = tmp_path / "tape"
-    lab.start("d1", OURS, instance(f'"{NAME}"'), SERVERS, flags=("--record", str(recording)))
+    (tmp_path / NAME).symlink_to("/bin/false")
+    servers = SERVERS.replace("FOLDER", str(tmp_path))
+    lab.start("d1", OURS, instance(f'"{NAME}"'), servers, flags=("--record", str(recording)))
     lab.until_master("d1")
     daemon = lab.daemons["d1"]
     log = daemon.log()

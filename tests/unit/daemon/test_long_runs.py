@@ -137,7 +137,9 @@ def test_a_new_program_reaps_all_inherited_children_except_the_workers() -> None
             os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
         state = {
             "workers": [{"role": "vrrp", "pid": worker, "descriptor": socket.socket().detach()}],
-            "version": "0.7.0",
+            "previous": None,
+            "given_up": [],
+            "version": "0.15.0",
         }
         reading, writing = os.pipe()
         os.write(writing, json.dumps(state).encode())

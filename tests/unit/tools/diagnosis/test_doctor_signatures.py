@@ -37,7 +37,12 @@ def running(other: OtherDirector = CONNECTED, **changes: Any) -> Case:
 
 
 def refusing(reason: Reason = Reason.HMAC_REPLAY) -> dict[str, Any]:
-    return {"last_reject": f"{reason} (a sign), from {PEER}", "last_reject_source": PEER, "last_reject_at": NOW}
+    return {
+        "last_reject": f"{reason} (a sign), from {PEER}",
+        "last_reject_counter": reason.counter or "",
+        "last_reject_source": PEER,
+        "last_reject_at": NOW,
+    }
 
 
 def test_all_reasons_of_auth_hmac_are_about_signatures() -> None:

@@ -118,8 +118,8 @@ def test_what_the_start_corrects_is_no_problem() -> None:
     assert problems() == []
 
 
-def test_the_notices_before_a_start_have_no_commands() -> None:
-    """The next commands of the block replace keepalived, or take its name. Others would only confuse."""
+def test_the_notices_before_a_start_have_a_command_only_for_the_name() -> None:
+    """The next commands of the block replace keepalived. Without --as-keepalived, they do not take its name."""
     process = Process(name="keepalived", pid=7, unit="keepalived.service")
     units = frozenset({"keepalived.service"})
     for processes in ((), (process,)):
@@ -127,7 +127,8 @@ def test_the_notices_before_a_start_have_no_commands() -> None:
         case = case_of(web(), host)
         case.before_start = True
         found = [(finding.severity, finding.command) for finding in (*others(case), *automation(case))]
-        assert found == [(Severity.NOTICE, "")] * 2
+        take_name = "pyvrrp install --as-keepalived --yes && systemctl daemon-reload"
+        assert found == [(Severity.NOTICE, ""), (Severity.NOTICE, take_name)]
 
 
 def master_without_gateway(conf: str, monkeypatch: pytest.MonkeyPatch, version: int = 4) -> Case:
