@@ -209,6 +209,10 @@ def validate(site: AnsibleProject, director: BootedDirector) -> None:
 
     template.write_text(running.replace("vrrp_instance", "vrrp_instanse"))
     site.run("ansible-playbook -i inventory.ini validate.yml", status=2)
+    assert "a new error would remove instance main" in site.output
+
+    template.write_text(running + "global_defs {\nrouter_it misspelled\n}\n")
+    site.run("ansible-playbook -i inventory.ini validate.yml", status=2)
     assert "an error that the running configuration does not have" in site.output
 
     template.write_text(f"{running}\ninclude part.conf\n")
