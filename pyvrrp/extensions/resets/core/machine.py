@@ -86,8 +86,9 @@ class Resets:
         """Let each connection either work, or end on both sides."""
         if pause.replaced:
             self.own.replaced |= pause.replaced.intersection(self.own.open.ranked())
+        closing = {flow for _, flow in self.own.replaced}  # the listening socket would answer their probes
         remote = (flow for flow in self.own.open if flow.source not in self.situation.addresses)
-        self.probes.add(at, (flow for flow in remote if flow.destination in pause.vips))
+        self.probes.add(at, (flow for flow in remote if flow.destination in pause.vips and flow not in closing))
 
     def take_probes(self, at: Micros) -> list[FourTuple]:
         """Return the next batch. Only a SYN passes a firewall that knows the sequence numbers."""

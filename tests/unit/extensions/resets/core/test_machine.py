@@ -354,6 +354,7 @@ def test_a_client_that_came_to_the_backup_from_the_same_port_is_reset_on_both_si
     site.run(12)
     assert site.a.closed == site.b.closed == [WAITER]
     assert {tickle.connection for _, tickle in site.a.tickles if tickle.has_syn} == {WAITER}
+    assert WAITER not in site.a.probed
 
 
 @pytest.mark.parametrize("has_late_report", [False, True])
