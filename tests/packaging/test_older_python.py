@@ -58,7 +58,7 @@ def downloads(tmp_path: Path) -> Path:
         "-c",
         "conda-forge",
     ]
-    if (done := subprocess.run([*create, "python=3.12", "pip", "uv"], capture_output=True, text=True)).returncode:
+    if (done := subprocess.run([*create, "python=3.15", "pip", "uv"], capture_output=True, text=True)).returncode:
         pytest.skip(f"micromamba cannot install Python: {done.stderr.strip()[-200:]}")
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     wanted = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
@@ -88,7 +88,7 @@ def test_the_commands_of_the_manual(downloads: Path, tmp_path: Path) -> None:
         cd /
         grep ExecStart=/ "$(find /usr/local /etc/systemd -name pyvrrp.service)"
         setpriv --reuid 65534 --regid 65534 --clear-groups pyvrrp --version
-        python3.12 -c 'import sys; assert sys.prefix.startswith("/opt/uv-python/")'
+        python3.15 -c 'import sys; assert sys.prefix.startswith("/opt/uv-python/")'
         pyvrrpd -n -l -f /tmp/files/keepalived.conf &
         serves() {{ curl -s http://127.0.0.1:9650/metrics | grep -q VI_1 && ip address | grep -q 192.0.2.100; }}
         for _ in $(seq 600); do serves && break; sleep 0.2; done
