@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -12,7 +11,7 @@ ROOT = Path(__file__).resolve().parents[2]
 
 
 def build(kind: str, directory: Path) -> Path:
-    done = subprocess.run([sys.executable, ROOT / "conf" / kind / "build", directory], capture_output=True, text=True)
+    done = subprocess.run([ROOT / "conf" / kind / "build", directory], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert (done.stdout.count("\n"), done.stderr) == (1, ""), "it prints the path of the package"
     return Path(done.stdout.strip())

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import shutil
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -175,7 +174,7 @@ def test_a_removal_after_a_failed_upgrade_prints_the_repair(director: BootedDire
 def test_upgrade_from_the_last_release_without_diversions(director: BootedDirector, tmp_path: Path) -> None:
     """It also had keepalived's name for the policy of D-Bus, and wrote a configuration of comments."""
     build = unpack(WITHOUT_DIVERSIONS, tmp_path / "release", ".") / "conf/deb/build"
-    subprocess.run([sys.executable, build, tmp_path / "files/old"], check=True, capture_output=True)
+    subprocess.run(["/usr/bin/python3", build, tmp_path / "files/old"], check=True, capture_output=True)
     old, new = f"{DPKG} --install /tmp/files/old/*.deb", f"{DPKG} --install /tmp/files/pyvrrp.deb"
     director(f"{DPKG} --remove keepalived; rm -f {CONF} /etc/dbus-1/system.d/org.keepalived.*; {old}; [ -s {CONF} ]")
     director(f"/bin/sh {ROOT}/conf/package/steps prepare; [ -s {CONF} ]")  # a copy of its unit needs that

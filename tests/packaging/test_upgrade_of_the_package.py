@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
-import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -21,7 +20,7 @@ INSTALL = "dpkg --force-unsafe-io --install"
 
 def test_upgrade_and_downgrade_keep_the_vip_and_the_stored_data(package: Path, tmp_path: Path) -> None:
     build = unpack(LAST_RELEASE, tmp_path / "release", ".") / "conf/deb/build"
-    subprocess.run([sys.executable, build, tmp_path / "files/old"], check=True, capture_output=True)
+    subprocess.run(["/usr/bin/python3", build, tmp_path / "files/old"], check=True, capture_output=True)
     shutil.copytree(package, tmp_path / "files/new")
     with closing(BootedDirector(tmp_path / "copy", files=tmp_path / "files")) as director:
         director(f"{WITHOUT_KEEPALIVED} /var/lib/man-db/auto-update; {INSTALL} /tmp/files/old/*.deb")
