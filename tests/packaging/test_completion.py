@@ -1,10 +1,9 @@
 """The completions of `pyvrrp`, typed into interactive shells beside a daemon."""
 
 import os
-import pty
 import re
 import shutil
-import signal
+import subprocess
 import time
 from select import select
 
@@ -27,11 +26,16 @@ class Terminal:
     """A shell that is typed into."""
 
     def __init__(self, argv, home, first=BIN):
-        self.pid, self.descriptor = pty.fork()
-        if not self.pid:
-            os.environ.update(PATH=f"{first}:{os.environ['PATH']}", TERM="dumb", HOME=str(home))
-            os.chdir(home)  # so that lines stay shorter than the terminal is wide
-            os.execvp(argv[0], argv)
+        self.descriptor, terminal = os.openpty()
+        self.shell = subprocess.Popen(
+            ["setsid", "--ctty", *argv],
+            stdin=terminal,
+            stdout=terminal,
+            stderr=terminal,
+            env=os.environ | {"PATH": f"{first}:{os.environ['PATH']}", "TERM": "dumb", "HOME": str(home)},
+            cwd=home,  # so that lines stay shorter than the terminal is wide
+        )
+        os.close(terminal)
         self.text = ""
 
     def type(self, text):
@@ -53,8 +57,8 @@ class Terminal:
         return re.search(r"BEGIN(.*)END", self.text)[1]
 
     def close(self):
-        os.kill(self.pid, signal.SIGKILL)
-        os.waitpid(self.pid, 0)
+        self.shell.kill()
+        self.shell.wait()
         os.close(self.descriptor)
 
 
