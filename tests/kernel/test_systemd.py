@@ -168,7 +168,7 @@ date --set "$(date)" >/dev/null && echo date
 mkdir /sys/fs/cgroup/script && rmdir /sys/fs/cgroup/script && echo cgroup
 python3 -c 'import ctypes; print("ptrace", ctypes.CDLL(None).ptrace(0, 0, 0, 0))'
 mount -t tmpfs shared /run/shared && echo mount
-sh -c 'trap "sleep 1; touch /run/finished; exit" TERM; touch /run/done; while :; do sleep 0.1; done' &
+sh -c 'trap "sleep 1; : >/run/finished; exit" TERM; touch /run/done; while :; do sleep 0.1; done' &
 """
 
 
