@@ -9,6 +9,7 @@ import socket
 
 import pytest
 
+from tests.topology.helpers.daemons import pidfd_open
 from tests.topology.helpers.lab import Lab, instance
 
 pytestmark = pytest.mark.root
@@ -20,7 +21,7 @@ def receive_buffers(pid: int) -> set[int]:
     """The buffer sizes of its raw sockets. The kernel reports twice the requested size."""
     libc = ctypes.CDLL(None, use_errno=True)
     sizes: set[int] = set()
-    process = os.pidfd_open(pid)
+    process = pidfd_open(pid)
     for name in os.listdir(f"/proc/{pid}/fd"):
         copy = libc.syscall(PIDFD_GETFD, process, int(name), 0)
         if copy < 0:

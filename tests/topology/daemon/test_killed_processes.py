@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.runtime.exit_status import ExitStatus
-from tests.topology.helpers.daemons import OURS, crash
+from tests.topology.helpers.daemons import OURS, crash, pidfd_open
 from tests.topology.helpers.lab import VIP, Lab, instance, sync_group
 
 pytestmark = pytest.mark.root
@@ -72,7 +72,7 @@ def test_tracked_scripts_and_misc_checks_end_with_their_worker(
 
     lab.until(asking, what="the script runs")
     (first,) = asking()
-    descriptor = os.pidfd_open(first)
+    descriptor = pidfd_open(first)
     crash(worker(lab, "d1", role))
     try:
         lab.until(lambda: select.select([descriptor], [], [], 0)[0], what="it has ended")

@@ -6,6 +6,7 @@ keepalived is that of Debian. PYVRRP_KEEPALIVED selects another one; tests skip 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import functools
 import json
 import os
@@ -28,6 +29,7 @@ from tests.waiting import until
 OURS = "pyvrrpd"
 KEEPALIVED = "keepalived"
 
+PIDFD_OPEN = 434
 BIN = Path(sys.executable).parent
 PROGRAMS = {OURS: str(BIN / OURS), KEEPALIVED: os.environ.get("PYVRRP_KEEPALIVED", KEEPALIVED)}
 """The program of each name."""
@@ -227,6 +229,13 @@ def prioritize(supervisor: int) -> None:
     with contextlib.suppress(OSError):  # a kernel without autogroups, or a container without CAP_SYS_NICE
         os.setpriority(os.PRIO_PROCESS, supervisor, -15)
         Path(f"/proc/{supervisor}/autogroup").write_text("-15")
+
+
+def pidfd_open(pid: int) -> int:
+    """The Python of conda-forge has no `os.pidfd_open`."""
+    descriptor = ctypes.CDLL(None, use_errno=True).syscall(PIDFD_OPEN, pid, 0)
+    assert descriptor >= 0, os.strerror(ctypes.get_errno())
+    return descriptor
 
 
 def crash(worker: int) -> None:
