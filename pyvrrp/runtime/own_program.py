@@ -110,10 +110,10 @@ def save() -> None:
         _start_writer()
         if _writer is not None:
             _writer.wait(CHILD_TIMEOUT_SECONDS)
-    except OSError as error:
-        if is_silent(error):
+    except (OSError, MemoryError, ImportError) as error:
+        if isinstance(error, OSError) and is_silent(error):
             raise
-        # Otherwise there is no memory, or the fork failed: the next call retries.
+        # Otherwise the fork failed, or there is no memory, perhaps to load a library. The next call retries.
     finally:
         end_writer()
 

@@ -107,3 +107,28 @@ def test_the_daemon_does_not_wait_while_a_slow_machine_writes_the_copy(tmp_path:
     command = [sys.executable, "-c", SLOW_MACHINE, str(tmp_path / "finish")]
     done = subprocess.run(command, capture_output=True, text=True, timeout=100, cwd=Path(__file__).parents[3])
     assert done.returncode == 0, done.stderr
+
+
+WITHOUT_MEMORY = """
+import builtins, sys
+from pyvrrp.runtime import own_program
+write = own_program._write
+def fail():
+    raise getattr(builtins, sys.argv[1])
+own_program._write = fail
+own_program.CHILD_TIMEOUT_SECONDS = 60
+own_program.prepare()
+own_program.save()
+assert not own_program._is_saved()
+own_program._write = write
+own_program.save()
+assert own_program._is_saved()
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("error", ["MemoryError", "ImportError"])
+def test_without_memory_the_copy_is_written_later(error: str) -> None:
+    """An error would end the preparations of the daemon, before it has read the stored drains."""
+    done = subprocess.run([sys.executable, "-c", WITHOUT_MEMORY, error], capture_output=True, text=True, timeout=100)
+    assert done.returncode == 0, done.stderr
