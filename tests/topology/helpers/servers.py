@@ -118,7 +118,8 @@ def certificates(directory: Path) -> None:
         subprocess.run(["openssl", *arguments], check=True, capture_output=True, cwd=directory)
 
     key = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
-    openssl("req", "-x509", *key, "-subj", "/CN=Test CA", "-days", "2", "-keyout", "ca.key", "-out", "ca.pem")
+    usage = ("-addext", "keyUsage=keyCertSign")  # clients require it since Python 3.13
+    openssl("req", "-x509", *key, *usage, "-subj", "/CN=Test CA", "-days", "2", "-keyout", "ca.key", "-out", "ca.pem")
     for name in NAMES:
         also = ",IP:127.0.0.1" if name == NAMES[0] else ""
         (directory / "extensions").write_text(f"subjectAltName=DNS:{name}{also}\n")
