@@ -75,7 +75,7 @@ def test_the_commands_of_the_manual(downloads: Path, tmp_path: Path) -> None:
     commands = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[0]
     run_in_copy(
         f"""
-        rm -f /usr/bin/python3* /usr/bin/pyvrrp /usr/bin/pyvrrpd
+        rm -f /usr/bin/python3* /usr/local/bin/python3* /usr/bin/pyvrrp /usr/bin/pyvrrpd
         cp /tmp/files/python/bin/uv /usr/local/bin
         version=$(/tmp/files/python/bin/python --version)
         mkdir /opt/uv-python

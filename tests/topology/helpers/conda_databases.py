@@ -41,7 +41,10 @@ class MySQL(Database):
     SOCKET = "/run/mysql.sock"
     promote_command = f"mysql -S {SOCKET} -e 'stop replica; set persist read_only = 0'"
     _LOG = "/run/mysql.log"
-    _OPTIONS = f"--no-defaults --user=root --datadir=/var/lib/mysql --log-error={_LOG} --innodb-buffer-pool-size=16M"
+    _OPTIONS = (  # with --no-defaults, a replica would lose its `set persist read_only` at a restart
+        "--defaults-file=/dev/null --user=root --datadir=/var/lib/mysql"
+        f" --log-error={_LOG} --innodb-buffer-pool-size=16M"
+    )
 
     def __init__(self, machines: Shells, name: str) -> None:
         super().__init__(machines, name)
