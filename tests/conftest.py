@@ -58,8 +58,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if hasattr(config, "workerinput"):  # a worker of xdist has a thread, and Python 3.15 raises this at each fork
-        config.addinivalue_line("filterwarnings", "ignore:This process .* is multi-threaded:DeprecationWarning")
     for option, plugin in (("--note-passed", NotePassed), ("--leave-out", LeaveOutPassed)):
         if listed := config.getoption(option):
             config.pluginmanager.register(plugin(listed))
