@@ -19,7 +19,7 @@ from tests.kernel.helpers.traffic_bed import FAMILIES, PORT, VIP
 from tests.topology.helpers.waiting_clients import KEYWORD, LINK, is_established
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 150
+COST = 200
 
 VERDICT_IS_OVER = seconds(PATIENCE) + 3
 
@@ -115,3 +115,21 @@ def test_after_a_failover(tmp_path: Path, method: str, lines: str) -> None:
             bed.set_cable("rs3", up=False)
             bed.until_reset(clients.pop("rs3"), leaving["rs3"])
         assert [ask(client) for client in clients.values()] == list(clients)
+
+
+def test_the_tickles_of_a_drain_leave_the_entries_of_direct_routing_intact(tmp_path: Path) -> None:
+    """In SYN_SENT, an open connection would expire after two minutes, and a closed one would count until then."""
+    with closing(LastingBed(tmp_path, "DR", directors=2)) as bed:
+        bed.start_pools(bed.pool() + bed.pool("inet6"), "keep_connections")
+        clients = {family: bed.open(family)["rs1"] for family in FAMILIES}
+        bed.until_tracked(6, "d2")
+        bed.daemons["d1"].kill()
+        bed.directors["d1"].run_ip("link set eth0 down", "link set eth1 down")
+        bed.until(lambda: bed.directors["d2"].holds(VIP), what="d2 is master")
+        for family, client in clients.items():
+            drain = ("drain", bed.address("rs1", family), "--wait")
+            assert "still has active connections" in bed.command("d2", *drain, "4s")[1]
+            assert "SYN_SENT" not in bed.directors["d2"].read_net("ip_vs_conn")
+            assert ask(client) == "rs1"
+            client.close()
+            assert bed.command("d2", *drain, "30s")[0] == 0

@@ -68,6 +68,8 @@ class PoolRunner:
         self._receiver: ipvs_connections.Receiver | None = None
         self._written_at: Micros = 0
         self._broken, self._doubtful = Schedule(), Schedule()
+        self._seen_by_ipvs: set[FourTuple] = set()
+        """The doubtful connections with IPv6 and without NAT. IPVS takes their tickles for answers of the server."""
         self._sender = Sender()
         self._untold: dict[FourTuple, _Cause] = {}
         self._newly_told: Counter[_Cause] = Counter()
@@ -159,6 +161,9 @@ class PoolRunner:
             self._receiver.add(records)
 
     def _doubt(self, at: Micros, records: list[bytes]) -> None:
+        if self._doubtful.due_at is None:
+            self._seen_by_ipvs.clear()
+        self._seen_by_ipvs.update(_flow(each) for each in records if each[0] == ipvs.IPV6 and not ipvs.has_nat(each))
         self._doubtful.add(at, (flow for flow in map(_flow, records) if flow.destination in self._devices))
 
     # Dead servers
@@ -257,8 +262,12 @@ class PoolRunner:
             self._newly_told, self._untold = Counter(), {}
 
     def _tickle_doubtful(self, at: Micros) -> None:
-        """These connections may work. A plain ACK would create an entry in conntrack that lacks the real server."""
-        if tickles := [tickle for tickle in self._doubtful.take_batch(at) if tickle.has_syn]:
+        """These connections may work. A plain ACK would create an entry in conntrack that lacks the real server.
+
+        But a SYN that IPVS sees would put its entry into SYN_SENT, which has a short timeout, and which no FIN ends.
+        """
+        due = (tickle for tickle in self._doubtful.take_batch(at) if tickle.has_syn)
+        if tickles := [tickle._replace(has_syn=tickle.connection not in self._seen_by_ipvs) for tickle in due]:
             errors = send_tickles(tickles, self._devices)
             self._doubtful.retry(at, stopped_by_full_table(tickles, errors))
             self._note_errors(_PROBE, errors, "this director")

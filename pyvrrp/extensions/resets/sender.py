@@ -30,6 +30,8 @@ _ENTRY_SECONDS: Final = 10
 """How long an entry stays after the last tickle."""
 _SO_SNDBUFFORCE: Final = 32
 _IP_PKTINFO: Final = 8
+_IP_NODEFRAG: Final = 22
+"""IPVS ignores the packets of a socket with this option. Without NAT, it takes a tickle for the answer of a server."""
 _TRANSPARENT: Final = {4: (socket.IPPROTO_IP, 19), 16: (socket.IPPROTO_IPV6, 75)}
 """IP_TRANSPARENT and IPV6_TRANSPARENT, by the length of an address. They allow any source."""
 _BUFFER_BYTES: Final = 16 << 20
@@ -121,6 +123,8 @@ def _open(vip: bytes, device: str) -> socket.socket:
         sock = socket.socket(family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_TCP)
         try:
             bpf.attach(sock, bpf.DROP_ALL)
+            if address.version == 4:
+                sock.setsockopt(socket.IPPROTO_IP, _IP_NODEFRAG, 1)
             with suppress(PermissionError):  # in a rootless container
                 sock.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, _BUFFER_BYTES)
             if vrf := _find_vrf(device):

@@ -58,7 +58,8 @@ class LastingBed(TrafficBed):
     def start_pools(self, pools: str, lines: str = f"{LINK}{KEYWORD}") -> None:
         """d1 becomes master."""
         vips = f"virtual_ipaddress {{\n {VIP}/24\n {INSIDE}/24 dev eth1\n}}\n"
-        vips += f"virtual_ipaddress_excluded {{\n {VIP6}/64\n {INSIDE6}/64 dev eth1\n}}\n"
+        # With /64, the checks would come from the VIP, which the servers of direct routing have too.
+        vips += f"virtual_ipaddress_excluded {{\n {VIP6}/128\n {INSIDE6}/64 dev eth1\n}}\n"
         for name, priority in zip(self.directors, (150, 100), strict=False):
             self.directors[name].set_sysctls("net.ipv4.vs.expire_nodest_conn=1")
             head = f"version 3\n interface eth0\n virtual_router_id 5\n advert_int {ADVERT_SECONDS}\n nopreempt"
