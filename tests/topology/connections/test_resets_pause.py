@@ -42,5 +42,6 @@ def test_a_pause_of_the_master(lab: Lab, has_firewalls: bool) -> None:
 
         site.until_closed(*leaving, *returning, *on_backup)
         site.until_reset(*on_backup)
-        lab.until_logged("d1", f"closed {len(RETURNING)} sockets of local programs, because another director had the")
+        closed = f"closed {len(RETURNING)} sockets of local programs, because another director had the VIP"
+        lab.until_logged("d1", closed)
         assert all(is_established(waiter.server) and waiter.works() for waiter in unreached)
