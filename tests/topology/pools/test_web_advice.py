@@ -173,7 +173,7 @@ def caddy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
         yield host
 
 
-def assert_advice_cures(host: Host, check: Check, start: str | tuple[str, ...]) -> None:
+def assert_advice_cures(host: Host, check: Check, start: str) -> None:
     reason = check.failure(host)
     assert reason is not None
     assert reason.startswith(start)
@@ -182,8 +182,6 @@ def assert_advice_cures(host: Host, check: Check, start: str | tuple[str, ...]) 
 
 
 NAME = f"virtualhost {SITE}"
-CLOSED_TLS = ("the server closed the TLS connection without an answer", "no data received")
-"""The second is that of Debian 12, whose Python takes an end without close_notify for a normal one."""
 UNKNOWN_NAME = 'the server sent the TLS alert "unrecognized name"'
 
 
@@ -193,7 +191,7 @@ UNKNOWN_NAME = 'the server sent the TLS alert "unrecognized name"'
         pytest.param(Check(81), "HTTP status code 404", id="default site"),
         pytest.param(Check(441, "SSL_GET"), "HTTP status code 404", id="default site with TLS"),
         pytest.param(Check(82), "no data received", id="default site closes"),
-        pytest.param(Check(442, "SSL_GET"), CLOSED_TLS, id="default site with TLS closes"),
+        pytest.param(Check(442, "SSL_GET"), "no data received", id="default site with TLS closes"),
         pytest.param(Check(83), "HTTP status code 301", id="redirect"),
         pytest.param(Check(84), "HTTP status code 426", id="HTTP/1.1 and a name"),
         pytest.param(Check(85), "HTTP/2 frames received", id="HTTP/2"),
@@ -211,7 +209,7 @@ UNKNOWN_NAME = 'the server sent the TLS alert "unrecognized name"'
         ),
     ],
 )
-def test_nginx(nginx: Host, check: Check, start: str | tuple[str, ...]) -> None:
+def test_nginx(nginx: Host, check: Check, start: str) -> None:
     assert_advice_cures(nginx, check, start)
 
 
