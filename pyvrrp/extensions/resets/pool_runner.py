@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import math
 from collections import Counter, deque
 from contextlib import closing, suppress
 from ipaddress import ip_address
@@ -24,6 +25,7 @@ from pyvrrp.extensions.resets.sender import Sender, send_tickles, stopped_by_ful
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.neighbor import SignsOfLife
+from pyvrrp.kernel.route_lookups import with_added_routes
 from pyvrrp.kernel.tables import TABLE_IS_FULL
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
@@ -63,6 +65,8 @@ class PoolRunner:
         self._recount = Recount(monotonic() if tracker.has_uncounted_copies else None)
         self._look_at = self._table_at = self._listed_at = 0
         self._must_list = True
+        self._neighbors: set[bytes] = set()
+        """The watched servers and witnesses whose MAC address was known at some time."""
         self._condemned: deque[tuple[bytes, _Cause]] = deque()
         """The records whose entries must be replaced."""
         self._receiver: ipvs_connections.Receiver | None = None
@@ -187,11 +191,19 @@ class PoolRunner:
             self._must_list = False
         with self._problems.attempt(_ASK):
             signs = SignsOfLife(servers.addresses)
-            decisions = servers.look(at, signs.read_ages())
+            decisions = servers.look(at, self._without_distant(signs.read_ages()))
             self._doubt(at, decisions.doubtful)
             if decisions.broken:
                 self._condemn(at, decisions.broken)
             signs.ask(decisions.questions)
+
+    def _without_distant(self, ages: dict[bytes, float]) -> dict[bytes, float]:
+        """A route without a gateway can lead into a tunnel, as with an IPsec policy. No server answers ARP there."""
+        self._neighbors &= self._servers.addresses
+        self._neighbors.update(address for address, age in ages.items() if age < math.inf)
+        unproven = [address for address in ages if address not in self._neighbors]
+        distant = with_added_routes(unproven) if unproven else ()
+        return {address: age for address, age in ages.items() if address not in distant}
 
     def _condemn(self, at: Micros, broken: dict[ipvs.Route, Standing]) -> None:
         """The table may be some seconds old, and a server that has returned to it gets new connections."""
