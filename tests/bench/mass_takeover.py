@@ -5,7 +5,8 @@ one CPU. The master is killed. The main figure is the largest delay of an addres
 the end of the master down interval of its instance. Times are those of the packets on the bridges.
 
 In the rows `burst`, the master is keepalived for both programs. It sends all its advertisements at once, so all
-instances of the backup are due within a few milliseconds. pyvrrpd spreads its advertisements over the interval.
+instances of the backup are due within a few milliseconds. pyvrrpd spreads its advertisements over the interval. In the
+row `quota-spread`, it is the master for both programs.
 
 In the rows `quota`, the backup gets a fifth of its CPU, in turns of 1 ms, and the interval is 0.2 s. The high weight of
 its control group keeps other programs from changing the result much.
@@ -29,7 +30,7 @@ from pathlib import Path
 from tests.bench.instances import BACKUP, ETH_P_ARP, ETH_P_IP, FAST, MASTER, PER_SEGMENT, Case, configuration
 from tests.bench.limits import Limits
 from tests.bench.results import Row, main
-from tests.topology.helpers.daemons import KEEPALIVED
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
 from tests.topology.helpers.lab import Lab, master_down
 from tests.topology.helpers.net import Host, inside
 from tests.topology.helpers.tap import ETH_P_ALL, SO_RCVBUFFORCE, SO_TIMESTAMPNS, receive_with_time
@@ -84,6 +85,7 @@ SITES = {
     "burst-255": Takeover(255, master=KEEPALIVED),
     "burst-1000": Takeover(1000, master=KEEPALIVED),
     "quota-250": Takeover(250, has_quota=True),
+    "quota-spread": Takeover(250, has_quota=True, master=OURS),
     "quota-1000": Takeover(1000, has_quota=True),
     "quota-burst": Takeover(1000, has_quota=True, master=KEEPALIVED),
     "quota-groups": Takeover(1000, has_quota=True, has_groups=True),
