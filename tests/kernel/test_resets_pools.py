@@ -117,6 +117,22 @@ def test_after_a_failover(tmp_path: Path, method: str, lines: str) -> None:
         assert [ask(client) for client in clients.values()] == list(clients)
 
 
+def test_a_drain_counts_idle_connections_after_a_takeover_without_copies(tmp_path: Path) -> None:
+    """The kernel of a lone director keeps its entries when the daemon is killed."""
+    with closing(LastingBed(tmp_path)) as bed:
+        bed.start_pools(bed.pool(), "keep_connections")
+        director, client = bed.directors["d1"], bed.open()["rs1"]
+        bed.until_tracked(3)
+        bed.daemons["d1"].kill()
+        bed.start_pools(bed.pool(), "keep_connections")
+        bed.until(lambda: director.read_net("ip_vs_conn").count("NONE") == 3, what="IPVS counts no connection")
+        drain = ("drain", bed.address("rs1"), "--wait")
+        assert "still has active connections" in bed.command("d1", *drain, "6s")[1]
+        assert ask(client) == "rs1"
+        client.close()
+        assert bed.command("d1", *drain, "30s")[0] == 0
+
+
 def test_the_tickles_of_a_drain_leave_the_entries_of_direct_routing_intact(tmp_path: Path) -> None:
     """In SYN_SENT, an open connection would expire after two minutes, and a closed one would count until then."""
     with closing(LastingBed(tmp_path, "DR", directors=2)) as bed:

@@ -51,9 +51,9 @@ class IpvsTracker:
         self._count_at = self._expire_at = now
         self._takeover: Generator[bool, None, None] | None = None
         self._taken_over_at = now if copies else -math.inf
-        """After a takeover, IPVS does not count the idle connections as active."""
-        self.has_uncounted_copies = bool(copies)
-        """Whether such connections can still exist."""
+        """After a takeover, IPVS does not count the idle connections as active, even those that are no copies."""
+        self.has_uncounted_connections = copies is not None
+        """Whether such connections can still exist. Without copies, the first step finds out whether there are any."""
         self._copy_timeout = max(map(ipvs.timeout, copies or ()), default=0)
         if copies is not None:
             for record in copies:
@@ -100,7 +100,8 @@ class IpvsTracker:
         is_busy = reports.read(now, is_complete=self.is_complete)
         if self._takeover is not None:
             try:
-                is_busy |= next(self._takeover)
+                if next(self._takeover):
+                    is_busy, self._taken_over_at = True, now
             except (StopIteration, OSError, KernelError):  # there is no IPVS; the backup has reported other causes
                 self._takeover = None
         try:
@@ -159,7 +160,8 @@ class IpvsTracker:
         connections.remove(entry for entry in connections if entry.expires_at < now)
         if connections.overflow is not None and connections.overflow.expires_at < now:
             connections.overflow = None
-        self.has_uncounted_copies = now < self._taken_over_at + lifetime(self._copy_timeout)
+        timeout = max(self._copy_timeout, counters.tcp_timeout)
+        self.has_uncounted_connections = now < self._taken_over_at + lifetime(timeout)
         is_counted = counters.active and now > self._taken_over_at + lifetime(counters.timeout)
         if connections.overflow is not None and is_counted:
             connections.trim(counters.active)

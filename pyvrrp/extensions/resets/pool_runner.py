@@ -62,7 +62,7 @@ class PoolRunner:
         self._supervisor, self._tracker = supervisor, tracker
         self._problems = Problems(supervisor)
         self._servers = DeadServers()
-        self._recount = Recount(monotonic() if tracker.has_uncounted_copies else None)
+        self._recount = Recount(monotonic() if tracker.has_uncounted_connections else None)
         self._look_at = self._table_at = self._listed_at = 0
         self._must_list = True
         self._neighbors: set[bytes] = set()
@@ -149,7 +149,7 @@ class PoolRunner:
     def _count_for_drains(self, at: Micros) -> None:
         if self._recount.needs_connections(at):
             self._recount.note_connections(self._list_connections(at))
-        if not self._tracker.has_uncounted_copies:
+        if not self._tracker.has_uncounted_connections:
             self._recount.forget()
         if not self._tracker.is_taking_over:  # that makes the entries inactive
             records = self._recount.take_doubtful(at, self._servers.drained, is_sending=self._doubtful.has_untold)

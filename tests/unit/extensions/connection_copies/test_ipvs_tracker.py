@@ -365,3 +365,20 @@ def test_copies_outlast_the_real_servers_of_a_master_that_stops(
         kernel.run(seconds)
         counts.append(len(kernel.copies))
     assert counts == copies
+
+
+def test_after_a_takeover_without_copies_own_connections_are_uncounted_until_their_timeout(kernel: Kernel) -> None:
+    kernel.set(1)
+    kernel.start_tracker([])
+    kernel.run(900)
+    assert kernel.tracker.has_uncounted_connections
+    kernel.run(300)
+    assert not kernel.tracker.has_uncounted_connections
+
+
+def test_after_a_takeover_with_an_empty_table_all_connections_are_counted(kernel: Kernel) -> None:
+    kernel.start_tracker([])
+    kernel.run(0.1)
+    kernel.set(1)
+    kernel.run(20)
+    assert not kernel.tracker.has_uncounted_connections

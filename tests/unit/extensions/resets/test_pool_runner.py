@@ -63,7 +63,9 @@ class Master:
         monkeypatch.setattr(pool_runner.ipvs_connections, "read_stalled_handshakes", kernel.handshakes)
         self.connections = OpenConnections()
         self.add(record(1), record(2, OTHER), record(3, protocol=132))
-        self.tracker = Mock(connections=self.connections, is_taking_over=False, has_uncounted_copies=has_taken_over)
+        self.tracker = Mock(
+            connections=self.connections, is_taking_over=False, has_uncounted_connections=has_taken_over
+        )
         self.runner = pool_runner.PoolRunner(Mock(), self.tracker, settings)
         self.run(1)
 
@@ -230,7 +232,7 @@ def test_a_drain_after_a_takeover_asks_the_clients_of_its_server_once(
     assert master.state["uncounted"] == ["10.0.0.1", "10.0.0.2"], "the answers may be on their way"
     master.run(60)
     assert (master.asked, master.state["uncounted"]) == ([way(1), way(4)] * 3, ["10.0.0.2"])
-    master.tracker.has_uncounted_copies = False
+    master.tracker.has_uncounted_connections = False
     master.run(1)
     assert master.state["uncounted"] == []
 

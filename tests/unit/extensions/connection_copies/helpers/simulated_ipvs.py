@@ -123,7 +123,7 @@ class Kernel:
             counters=self.counters,
             scheduled=lambda: len(self.rows),
             services=ipvs.Services,
-            take_over=lambda _: iter(()),
+            take_over=lambda _: iter([True] if self.rows else []),
             buckets=lambda: self.bucket_count,
             cpu_seconds=lambda: self.cpu,
             open=lambda: _Reader(self),
