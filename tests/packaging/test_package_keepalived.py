@@ -163,6 +163,7 @@ def test_a_removal_after_a_failed_upgrade_prints_the_repair(director: BootedDire
     install = f"{DPKG} --install /tmp/files/pyvrrp.deb"
     director.write(CONF, INSTANCE)
     director(f"{install}; {TAKE_NAME}")
+    director.until_program_is_copied()
     said = director(f"{DPKG} --unpack /tmp/files/pyvrrp.deb; {DPKG} --remove pyvrrp")
     assert "still has the name keepalived" in said
     director(f"{install}; systemctl restart keepalived")
