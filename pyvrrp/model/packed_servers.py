@@ -215,6 +215,19 @@ class RealServers(Sequence[RealServer]):
             else:
                 yield from zip(endpoints(part[1]), repeat(part[0].server))
 
+    def has_address(self, address: Address) -> bool:
+        """Whether a real server has this address. It makes no objects, because a command asks each pool."""
+        number = int(address)
+        for part in self._parts:
+            if isinstance(part, RealServer):
+                if part.endpoint.address == address:
+                    return True
+            else:
+                kind, values = part[1]
+                if isinstance(address, kind) and any(value >> 16 == number for value in values):
+                    return True
+        return False
+
     def packed(self, packer: Packer) -> RealServers:
         """The same, stored with as few patterns as possible."""
         return packer.pack(self._parts)

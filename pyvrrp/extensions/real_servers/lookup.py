@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from pyvrrp.model.config import Config
     from pyvrrp.model.lvs import VirtualServer
     from pyvrrp.model.real_server import RealServer
+    from pyvrrp.net import Address
 
 
 def server_name(text: str) -> str:
@@ -39,9 +40,21 @@ def machine_or_server_name(text: str) -> str:
 
 def find(config: Config, server: str, virtual_name: str | None) -> Iterator[tuple[VirtualServer, RealServer]]:
     """The real servers with that name or address, perhaps only those of one virtual server."""
+    try:
+        address = _address_in(server)
+    except ValueError:
+        return
     for virtual in config.virtual_servers:
-        if virtual_name is None or has_name(virtual, virtual_name):
+        if virtual.real_servers.has_address(address) and (virtual_name is None or has_name(virtual, virtual_name)):
             yield from ((virtual, real) for real in virtual.real_servers if is_address_of(server, str(real.endpoint)))
+
+
+def _address_in(server: str) -> Address:
+    """Raises ValueError if the text is neither an address nor the name of a real server."""
+    try:
+        return ip_address(server)
+    except ValueError:
+        return Endpoint.parse(server).address
 
 
 def pools_with(config: Config, servers: Collection[str]) -> list[VirtualServer]:
