@@ -444,6 +444,17 @@ def test_one_case_of_each_corrected_outage_and_leak(site: AnsibleProject) -> Non
 
 
 @pytest.mark.release
+def test_a_second_run_changes_nothing_under_the_name_keepalived(site: AnsibleProject) -> None:
+    directors = start_with_ha_suspend(site, pool="")
+    for director in directors:
+        director("systemctl disable --now pyvrrp; pyvrrp install --as-keepalived --yes; systemctl daemon-reload")
+    site.configure()
+    for director in directors:
+        assert director("systemctl is-enabled keepalived") == "enabled"
+    assert site.configure() == {"first": 0, "second": 0}
+
+
+@pytest.mark.release
 def test_a_failure_on_the_master_is_undone_everywhere(site: AnsibleProject) -> None:
     master, _ = directors = start_with_ha_suspend(site)
     listing = "stat -c '%n %a' /etc/keepalived/*"
