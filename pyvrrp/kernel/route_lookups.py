@@ -42,7 +42,7 @@ _FIB_MATCH: Final = 0x2000
 _DOWN: Final = 0x11
 """RTNH_F_DEAD and RTNH_F_LINKDOWN."""
 _RTA_IIF, _RTA_MARK, _RTA_IP_PROTO, _RTA_SPORT = 3, 16, 27, 28
-_RTPROT_KERNEL, _RTPROT_RA, _RTPROT_DHCP = 2, 9, 16
+_RTPROT_KERNEL, _RTPROT_RA = 2, 9
 _TYPE_OFFSET: Final = 7
 _FRA_FWMASK: Final = 16
 _AT_ONCE: Final = 1000
@@ -133,16 +133,6 @@ def next_neighbors(packets: Sequence[Packet]) -> list[tuple[int, Address] | None
         None if answer is None else decode(attributes(answer, RTMSG.size), packet.destination)
         for packet, answer in zip(packets, _ask_each(packets, 0), strict=True)
     ]
-
-
-def with_added_routes(addresses: Sequence[bytes]) -> set[bytes]:
-    """Return the packed addresses whose route is not that of a subnet, nor from a router. Raises KernelError."""
-    answers = _ask_each([Packet(ip_address(address)) for address in addresses], _FIB_MATCH)
-    return {
-        address
-        for address, answer in zip(addresses, answers, strict=True)
-        if answer is None or answer[PROTOCOL_OFFSET] not in (_RTPROT_KERNEL, _RTPROT_RA, _RTPROT_DHCP)
-    }
 
 
 def _hop(found: dict[int, bytes]) -> tuple[int, Address | None]:

@@ -23,9 +23,9 @@ from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, Schedule
 from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
 from pyvrrp.extensions.resets.sender import Sender, send_tickles, stopped_by_full_table
 from pyvrrp.kernel import ipvs_connections
+from pyvrrp.kernel.ipsec import behind_ipsec
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.neighbor import SignsOfLife
-from pyvrrp.kernel.route_lookups import with_added_routes
 from pyvrrp.kernel.tables import TABLE_IS_FULL
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
@@ -198,11 +198,11 @@ class PoolRunner:
             signs.ask(decisions.questions)
 
     def _without_distant(self, ages: dict[bytes, float]) -> dict[bytes, float]:
-        """A route without a gateway can lead into a tunnel, as with an IPsec policy. No server answers ARP there."""
+        """A server in an IPsec tunnel can have a route without a gateway, but it answers no ARP request."""
         self._neighbors &= self._servers.addresses
         self._neighbors.update(address for address, age in ages.items() if age < math.inf)
         unproven = [address for address in ages if address not in self._neighbors]
-        distant = with_added_routes(unproven) if unproven else ()
+        distant = behind_ipsec(unproven) if unproven else ()
         return {address: age for address, age in ages.items() if address not in distant}
 
     def _condemn(self, at: Micros, broken: dict[ipvs.Route, Standing]) -> None:

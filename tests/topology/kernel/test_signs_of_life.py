@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import math
 from contextlib import closing
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_address
 
 import pytest
 
 from pyvrrp.kernel.neighbor import SignsOfLife
-from pyvrrp.kernel.route_lookups import with_added_routes
 from pyvrrp.time_units import SECOND
 from tests.topology.helpers.net import Net, inside
 from tests.waiting import until
@@ -54,18 +53,3 @@ def test_an_ipv4_server_behind_an_ipv6_router_is_no_neighbor() -> None:
         with inside(director.namespace):
             for _ in range(2):  # the first one creates the missing entries
                 assert SignsOfLife([ip_address("10.0.0.1").packed]).read_ages() == {}
-
-
-@pytest.mark.parametrize(("own", "prefix"), [("192.0.2.1/24", "10.0.0."), ("2001:db8::1/64", "fd00::")])
-def test_a_route_for_a_tunnel_differs_from_that_of_a_subnet(own: str, prefix: str) -> None:
-    """Neither has a gateway."""
-    neighbor = ip_interface(own).ip + 1
-    advertised, in_tunnel, without_route = (ip_address(f"{prefix}{number}") for number in (1, 2, 3))
-    with closing(Net()) as net:
-        net.add_bridge("br0")
-        director = net.add_host("director")
-        net.connect(director, "eth0", "br0", own)
-        director.run_ip(f"route add {advertised} dev eth0 proto ra", f"route add {in_tunnel} dev eth0")
-        with inside(director.namespace):
-            found = with_added_routes([each.packed for each in (neighbor, advertised, in_tunnel, without_route)])
-        assert found == {in_tunnel.packed, without_route.packed}

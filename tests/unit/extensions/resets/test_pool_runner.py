@@ -56,8 +56,8 @@ class Master:
         monkeypatch.setattr(pool_runner, "start_task", lambda work: work.close() or Mock())
         monkeypatch.setattr(pool_runner, "monotonic", lambda: self.at)
         monkeypatch.setattr(pool_runner, "SignsOfLife", lambda _: kernel.signs)
-        self.added_routes: set[bytes] = set()
-        monkeypatch.setattr(pool_runner, "with_added_routes", self.added_routes.intersection)
+        self.behind_ipsec: set[bytes] = set()
+        monkeypatch.setattr(pool_runner, "behind_ipsec", self.behind_ipsec.intersection)
         monkeypatch.setattr(pool_runner.ipvs_connections, "Receiver", lambda: kernel.receiver)
         kernel.handshakes.return_value = []
         monkeypatch.setattr(pool_runner.ipvs_connections, "read_stalled_handshakes", kernel.handshakes)
@@ -114,12 +114,12 @@ def test_the_entries_of_a_dead_server_are_replaced_before_its_clients_are_told(m
 
 
 @pytest.mark.parametrize("has_answered", [False, True])
-def test_outside_the_own_subnets_only_a_former_neighbor_can_be_silent(
+def test_behind_an_ipsec_policy_only_a_former_neighbor_can_be_silent(
     monkeypatch: pytest.MonkeyPatch, has_answered: bool
 ) -> None:
     """A drained server behind an IPsec policy is healthy, and answers no ARP request."""
     master = Master(monkeypatch, SETTINGS)
-    master.added_routes |= {FIRST, OTHER}
+    master.behind_ipsec |= {FIRST, OTHER}
     master.ages[FIRST] = 0 if has_answered else math.inf
     master.run(2)
     master.servers[Server(FIRST, 80)] = False
