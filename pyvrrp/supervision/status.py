@@ -125,6 +125,7 @@ class StatusReader:
             from pyvrrp.kernel.tables import read_tables
             from pyvrrp.observe.status import Status, TableSnapshot
             from pyvrrp.site.disabled_ipv6 import find_disabled_ipv6
+        self._release_descriptors = nullcontext  # the modules stay loaded
 
         parts = {_FIELDS[role]: text for role, (_, text) in answers.items() if text is not None}
         status = Status(

@@ -42,6 +42,8 @@ _THROTTLE: Final = Throttle(factor=10, minimum=1.0, maximum=15.0)
 """How long a status is cached. The CPU time includes that of the supervisor and the workers."""
 _STATUS_TIMEOUT_SECONDS: Final = 120.0
 """Timeout for the daemon's status, in seconds. If a client leaves before, the next one gets it."""
+_SHORT_FRAME_BYTES: Final = 1 << 16
+"""A shorter status is read in about a millisecond, so other clients gain nothing from a thread."""
 _REFRESH_MIN_SECONDS: Final = 2.0
 """Minimum refresh interval of the status page."""
 _FILES: Final = {"style.css": "text/css", "script.js": "text/javascript", "icon.svg": "image/svg+xml"}
@@ -162,7 +164,10 @@ class Service:
                 async with asyncio.timeout(_STATUS_TIMEOUT_SECONDS):
                     frame = await self._answer
                 self._answer = None
-            status, events, timeline = await asyncio.to_thread(_read_frame, frame)
+            if len(frame) < _SHORT_FRAME_BYTES:
+                status, events, timeline = _read_frame(frame)
+            else:
+                status, events, timeline = await asyncio.to_thread(_read_frame, frame)
             pause, self._pids = _THROTTLE.pause(timer.seconds()), status.daemon.pids
             view = View(status, events, pause, timeline)
         except TimeoutError:

@@ -29,6 +29,7 @@ OPENMETRICS: Final = "application/openmetrics-text; version=1.0.0; charset=utf-8
 PLAIN: Final = "text/plain; version=0.0.4; charset=utf-8"
 _POOLS_PER_CHUNK: Final = 100
 """Number of pools of real servers whose samples are written at a time."""
+_BUCKET_LIMITS: Final = (*(f"{seconds(bound):g}" for bound in BOUNDS), "+Inf")
 _ESCAPES: Final = str.maketrans({"\\": r"\\", '"': r"\"", "\n": r"\n"})
 
 
@@ -65,9 +66,8 @@ class Family:
 
     def add_histogram(self, histogram: HistogramSnapshot, label_text: str) -> None:
         """Add a histogram, in seconds. Each bucket has all durations up to its limit."""
-        limits = [*(f"{seconds(bound):g}" for bound in BOUNDS), "+Inf"]
         count = 0
-        for limit, number in zip(limits, histogram.counts, strict=False):
+        for limit, number in zip(_BUCKET_LIMITS, histogram.counts, strict=False):
             count += number
             self.samples.setdefault(f"_bucket{labels(label_text, le=limit)}", count)
         self.samples.setdefault(f"_sum{label_text}", seconds(histogram.total))
@@ -76,7 +76,7 @@ class Family:
 
 def labels(others: str = "", **values: object) -> str:
     """``{iname="web",vrid="60"}``. `others`: labels that come first, made by this function."""
-    text = ",".join(f'{name}="{str(value).translate(_ESCAPES)}"' for name, value in values.items())
+    text = ",".join([f'{name}="{str(value).translate(_ESCAPES)}"' for name, value in values.items()])
     return f"{others[:-1]},{text}}}" if others else f"{{{text}}}"
 
 
@@ -121,7 +121,7 @@ def daemon_families(status: Status | None) -> Iterator[Family]:
     yield Family("pyvrrp_start_time_seconds", "Start of the daemon, since 1970", [(started, "")])
     yield Family("pyvrrp_config_problems", "Errors in the running configuration", [(len(daemon.problems), "")])
     dropped = [(1, labels(vip=name)) for name in daemon.dropped]
-    yield Family("pyvrrp_config_dropped", "1 if a reload with new errors removed this VIP or virtual server", dropped)
+    yield Family("pyvrrp_config_dropped", "1 if a reload with new errors removed this virtual server", dropped)
     reloads = [(count, labels(result=result)) for result, count in daemon.reloads]
     yield Family("pyvrrp_reloads_total", "Reloads by result: complete, incomplete or refused", reloads)
     is_complete = [(int(daemon.last_reload_result in (None, "complete")), "")]
