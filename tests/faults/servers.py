@@ -2,7 +2,7 @@
 
     sudo .venv/bin/python -m tests.faults.servers [--write]
 
-It takes about ten minutes, in a user-mode-linux kernel if this one has no IPVS. --write updates the table in README.md,
+It takes about 15 minutes, in a user-mode-linux kernel if this one has no IPVS. --write updates the table in README.md,
 which describes the clients and the configurations.
 """
 
@@ -67,7 +67,7 @@ def start_pyvrrp(bed: InitBed, stack: ExitStack) -> Drain:
 
 
 def start_keepalived(bed: InitBed, stack: ExitStack, *, defaults: bool) -> Drain:
-    left_out = "keep_connections|reset_broken_connections" + ("|inhibit_on_failure" if defaults else "")
+    left_out = "keep_connections" + ("|inhibit_on_failure" if defaults else "")
     text = re.sub(rf" *({left_out}).*\n", "", bed.files["d1"])
     if defaults:
         text = text.replace("lb_algo wrr", "lb_algo wlc")
@@ -136,7 +136,9 @@ def finish(connection: Connection) -> str:
 def measure(event: str, balancer: str) -> str:
     """Return a row of the table."""
     with ExitStack() as stack:
-        bed = stack.enter_context(closing(InitBed(Path(stack.enter_context(TemporaryDirectory())))))
+        # Only the files of a pair have `reset_broken_connections`, and a key, which keepalived 2.2.7 does not know.
+        directors = 2 if BALANCERS[balancer] is start_pyvrrp else 1
+        bed = stack.enter_context(closing(InitBed(Path(stack.enter_context(TemporaryDirectory())), directors)))
         bed.init()
         drain = BALANCERS[balancer](bed, stack)
         bed.until(lambda: set(bed.asked(6)) == set(NAMES), what="all servers answer")
