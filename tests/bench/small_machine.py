@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 
 from tests.bench.limits import Limits
+from tests.bench.results import compile_modules
 from tests.faults.sites import KINDS, FaultSite
 
 
@@ -85,6 +86,7 @@ def main() -> None:
     parser.add_argument("--crashes", action="store_true", help="count how often the VIP stays after a worker's crash")
     parser.add_argument("--runs", type=int, default=3, metavar="N", help="default: 3")
     options = parser.parse_args()
+    compile_modules()
     parts = options.parts or ([100, 50, 25, 10] if options.crashes else [10, 5])
     rows: dict[str, list[str]] = {}
     for percent in parts:
