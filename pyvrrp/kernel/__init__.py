@@ -26,6 +26,7 @@
 | BFD sockets | `bfd_sockets` |
 | socket filters; frames for probes; packet capture | `bpf`, `packet_socket`, `capture` |
 | whether one neighbor, such as a gateway, is reachable; pinning its entry | `neighbor` |
+| the destinations of IPsec policies | `ipsec` |
 | listening for answers to the clients of a pool | `answer_listener` |
 | **Firewall and load balancing** | |
 | changing nftables | `nftables` |
