@@ -262,7 +262,10 @@ def test_a_script_without_a_free_port_is_no_verdict(lab: Lab, message: str) -> N
 
 
 def test_only_a_script_whose_connection_cannot_leave_keeps_its_result(lab: Lab) -> None:
-    """One instance for each script, and a MISC_CHECK. All pass until the file exists."""
+    """One instance for each script, and a MISC_CHECK. All pass until the file exists.
+
+    A busy guest can need 3 s to start a script, and a timeout before the script has connected counts.
+    """
     director, flag = lab.hosts["d1"], lab.directory / "peak"
     commands = {
         "timeout": "exec 3<>/dev/tcp/127.0.0.1/7000",
@@ -273,10 +276,10 @@ def test_only_a_script_whose_connection_cannot_leave_keeps_its_result(lab: Lab) 
     text = ""
     for number, (name, command) in enumerate(commands.items(), 1):
         script = f"/bin/bash -c 'test ! -e {flag} || {{ {command}; exit; }}'"
-        text += f'vrrp_script {name} {{\nscript "{script}"\ninterval 1\ntimeout 3\nuser root\n}}\n'
+        text += f'vrrp_script {name} {{\nscript "{script}"\ninterval 1\ntimeout 10\nuser root\n}}\n'
         text += instance(name, vrid=number, vips=(f"192.0.2.{100 + number}",), more=f"track_script {{\n{name}\n}}")
     ping = f"/bin/sh -c 'test ! -e {flag} || {{ echo ping: sendmsg: Operation not permitted >&2; exit 1; }}'"
-    server = f'real_server 192.0.2.2 80 {{\nMISC_CHECK {{\nmisc_path "{ping}"\nuser root\n}}\n}}'
+    server = f'real_server 192.0.2.2 80 {{\nMISC_CHECK {{\nmisc_path "{ping}"\nmisc_timeout 10\nuser root\n}}\n}}'
     text += f"virtual_server 192.0.2.101 80 {{\ndelay_loop 1\nprotocol TCP\n{server}\n}}\n"
     track_connections(director)
     lab.start("d1", OURS, text)
