@@ -54,8 +54,8 @@ TEXTS: Final[Mapping[str, Callable[[Any], str | None]]] = {
 }
 """The arguments of other keywords, by block. None: the keyword cannot express the value."""
 SILENT: Final = """
-accept announce_linger dynamic_interfaces fail_open fwmark keep_state_on_restart mcast_src_ip slow_start smtp_alert
-track_gateway vmac_xmit_base
+accept announce_linger dynamic_interfaces fail_open fwmark keep_state_on_restart mcast_src_ip redispatch slow_start
+smtp_alert track_gateway vmac_xmit_base
 """
 """Keywords whose lines stay as they are. No default is added for them."""
 ORDER: Final = """
