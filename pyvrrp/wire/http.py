@@ -1,6 +1,6 @@
 """Creates HTTP requests for health checks and reads the responses (RFC 9112).
 
-As in keepalived, a response ends when the server closes the connection, whatever Content-Length says.
+As in keepalived, a response has all bytes that the server sends, whatever Content-Length says.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ HEADERS_MAX: Final = 4095
 INTERIM_MAX: Final = 65_536
 """Maximum size of all interim responses together, in bytes."""
 SWITCHING_PROTOCOLS: Final = 101
+_WITHOUT_BODY: Final = (SWITCHING_PROTOCOLS, 204, 304)
+"""These responses end with their headers (RFC 9112, section 6.3)."""
 
 _STATUS: Final = re.compile(rb"[^ \r\n]* ([0-9]{3})(?=[ \r\n])")
 _END: Final = re.compile(rb"\n\r?\n")
@@ -165,6 +167,8 @@ class Response:
         """Whether the response is complete, as far as the headers define its end."""
         if self.body_at is None or self.interim:
             return False
+        if self.status in _WITHOUT_BODY:
+            return True
         if self._is_chunked:
             end = self._end_of_chunks()
             # An empty line ends the response. Trailers may come before it.
