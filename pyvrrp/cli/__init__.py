@@ -49,7 +49,7 @@ if _PROGRAM == "keepalived":
     # Scripts look for the name soon after the start (pidof keepalived). The other modules take most of the start.
     from contextlib import suppress
 
-    from pyvrrp.kernel.process_title import set_command_line
+    from pyvrrp.kernel.process.process_title import set_command_line
 
     with suppress(OSError):  # /proc is missing
         set_command_line(shown_command_line())

@@ -12,9 +12,9 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from pyvrrp.core.notes import Level
-from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.config_files import expand_pattern
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.child import in_child
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import done_line
 from pyvrrp.runtime.log import Log

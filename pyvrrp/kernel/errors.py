@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.selinux import denial_hint
+from pyvrrp.kernel.process.selinux import denial_hint
 
 _FAULTS: Final = {
     errno.ENOENT: KernelFault.ABSENT,

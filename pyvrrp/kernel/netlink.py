@@ -28,9 +28,9 @@ from typing import Final, TypeAlias
 
 from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import kernel_error, translated
-from pyvrrp.kernel.socket_buffers import set_receive_buffer
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.socket_buffers import set_receive_buffer
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.time_units import MILLISECOND
 

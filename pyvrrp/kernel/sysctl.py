@@ -36,7 +36,7 @@ class LinuxSysctls:
         except KernelError as error:
             if error.errno != errno.EROFS:
                 raise
-            from pyvrrp.kernel import device_sysctls
+            from pyvrrp.kernel.devices import device_sysctls
 
             if not device_sysctls.can_set(path):
                 raise KernelError(error.errno, operation, error.fault, _READ_ONLY) from None

@@ -11,11 +11,11 @@ from collections.abc import Callable, Container
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.kernel.child import Descriptor
+from pyvrrp.kernel.process.child import Descriptor
 from pyvrrp.notify import own_fifos
 
 if TYPE_CHECKING:
-    from pyvrrp.kernel.processes import Identity
+    from pyvrrp.kernel.user_scripts.processes import Identity
 
 MODE: Final = 0o600
 """File mode of a new FIFO: 0644 with the umask 0177 of keepalived."""

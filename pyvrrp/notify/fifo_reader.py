@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Level
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify import left_programs
@@ -25,7 +25,7 @@ from pyvrrp.notify.open_fifo import DISK_TIMEOUT_SECONDS, OpenFifo
 from pyvrrp.time_units import SECOND, Micros
 
 if TYPE_CHECKING:
-    from pyvrrp.kernel.processes import Process
+    from pyvrrp.kernel.user_scripts.processes import Process
 
 _BACKOFF_MIN_SECONDS: Final = 1.0
 _BACKOFF_MAX_SECONDS: Final = 60.0

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.processlist import is_zombie, process_command, process_ids, read_stat
-from pyvrrp.kernel.rights import use_permitted_capabilities
+from pyvrrp.kernel.process.processlist import is_zombie, process_command, process_ids, read_stat
+from pyvrrp.kernel.process.rights import use_permitted_capabilities
 
 _POLL_SECONDS: Final = 0.02
 """Time between two searches for the members of a process group."""

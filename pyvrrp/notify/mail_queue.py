@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.users import default_sender
+from pyvrrp.kernel.user_scripts.users import default_sender
 
 if TYPE_CHECKING:
-    from pyvrrp.kernel.child import Program
+    from pyvrrp.kernel.process.child import Program
 from pyvrrp.model.config import GlobalDefs
 from pyvrrp.notify.mail import Envelope, envelope
 

@@ -17,12 +17,12 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.notes import Level
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.child import in_child, wait_for
+from pyvrrp.kernel.process.child import in_child, wait_for
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify import fifo_files, own_fifos
 
 if TYPE_CHECKING:
-    from pyvrrp.kernel.processes import Identity
+    from pyvrrp.kernel.user_scripts.processes import Identity
 
 DISK_TIMEOUT_SECONDS: Final = 10.0
 """Timeout for disk access."""

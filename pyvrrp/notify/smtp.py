@@ -23,7 +23,7 @@ from typing import Any
 import aiosmtplib
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.rights import change_to_nobody, give_up_all
+from pyvrrp.kernel.process.rights import change_to_nobody, give_up_all
 from pyvrrp.notify.mime import ascii_domain, encode_message
 
 

@@ -14,10 +14,10 @@ from collections.abc import Collection, Sequence
 from contextlib import closing
 from typing import Final
 
-from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.devices import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.packet_socket import SEND_ONLY, PacketSocket
-from pyvrrp.kernel.route_lookups import default_gateway
+from pyvrrp.kernel.routes.route_lookups import default_gateway
+from pyvrrp.kernel.sockets.packet_socket import SEND_ONLY, PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.pacing import ArpPace

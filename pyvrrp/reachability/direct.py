@@ -16,8 +16,8 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import PacketSocket
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import Port, PortAnswer, Result
 from pyvrrp.reachability.sockets import Datagrams

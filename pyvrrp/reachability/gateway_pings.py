@@ -19,9 +19,9 @@ from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.data_classes import frozen, mutable
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import PacketSocket
-from pyvrrp.kernel.route_lookups import default_gateway
+from pyvrrp.kernel.routes.route_lookups import default_gateway
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import ARP_LIMIT, Vip
 from pyvrrp.reachability.deliveries import PING_TTL, PINGS_FROM_VIP, Evidence, GatewayAnswer, Hop, Ping, parse_mac

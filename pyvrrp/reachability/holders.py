@@ -10,8 +10,8 @@ import socket
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final, NamedTuple
 
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import Frame, PacketSocket
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import Frame, PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.wire import neighbors
 

@@ -12,12 +12,12 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.child import in_child
-from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.ipvs_clients import spell
-from pyvrrp.kernel.ipvs_listing import parse_rows, read_connections
-from pyvrrp.kernel.packet_socket import PacketSocket
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs_clients import spell
+from pyvrrp.kernel.lvs.ipvs_listing import parse_rows, read_connections
+from pyvrrp.kernel.process.child import in_child
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import PacketSocket
 from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.net import Address
 

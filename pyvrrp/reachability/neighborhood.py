@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.capture import Capture
+from pyvrrp.kernel.sockets.capture import Capture
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.net import Address, Place
 from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace

@@ -21,9 +21,9 @@ from typing import Final
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import PacketSocket
-from pyvrrp.kernel.route_lookups import Packet, next_hops
+from pyvrrp.kernel.routes.route_lookups import Packet, next_hops
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import PacketSocket
 from pyvrrp.net import Address, family
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.deliveries import parse_mac

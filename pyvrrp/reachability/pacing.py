@@ -13,8 +13,8 @@ from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import PacketSocket
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import PacketSocket
 from pyvrrp.model.arp_limits import ArpLimits, LimitKey
 from pyvrrp.net import Address
 from pyvrrp.time_units import seconds

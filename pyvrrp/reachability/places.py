@@ -7,7 +7,7 @@ from contextlib import closing
 from ipaddress import ip_address
 from typing import Final, NamedTuple
 
-from pyvrrp.kernel.vmacs import LinuxVmacs
+from pyvrrp.kernel.devices.vmacs import LinuxVmacs
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.net import Place
 

@@ -13,8 +13,8 @@ from collections.abc import Collection, Sequence
 from contextlib import closing, suppress
 from typing import Final
 
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import PacketSocket
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import PacketSocket
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address, Place
 from pyvrrp.reachability.places import MAX_PROBES
 from pyvrrp.wire import neighbors

@@ -18,9 +18,9 @@ from typing import Final
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel.devices.rtnetlink import dump_addresses
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.route_lookups import find_route
-from pyvrrp.kernel.rtnetlink import dump_addresses
+from pyvrrp.kernel.routes.route_lookups import find_route
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Tunnel, TunnelChecksum, TunnelType
 from pyvrrp.net import Address, Interface

@@ -12,9 +12,9 @@ from itertools import islice
 from typing import Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.devices import rtnetlink as rt
+from pyvrrp.kernel.devices.vmacs import LinuxVmacs
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.model.arp_limits import NO_LIMITS
 from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.model.endpoint import Endpoint

@@ -19,7 +19,7 @@ from typing import Final, TypeVar
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Stats, VrrpSnapshot
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Places
 from pyvrrp.observe.codec import from_json

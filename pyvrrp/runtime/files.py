@@ -15,7 +15,7 @@ from typing import Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.child import Descriptor, wait_for
+from pyvrrp.kernel.process.child import Descriptor, wait_for
 from pyvrrp.model.config import GlobalDefs
 from pyvrrp.observe.control import GROUP
 from pyvrrp.runtime.options import Options

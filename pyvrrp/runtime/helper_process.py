@@ -18,11 +18,11 @@ from typing import Any, Final, TypeVar
 
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import garbage
-from pyvrrp.kernel.child import Program, give_up, start_program
 from pyvrrp.kernel.errors import how_to_grant
-from pyvrrp.kernel.rights import change_to_nobody, give_up_all, keep_for_other_user, use_only
-from pyvrrp.kernel.system import NOBODY
+from pyvrrp.kernel.process import garbage
+from pyvrrp.kernel.process.child import Program, give_up, start_program
+from pyvrrp.kernel.process.rights import change_to_nobody, give_up_all, keep_for_other_user, use_only
+from pyvrrp.kernel.process.system import NOBODY
 from pyvrrp.runtime import own_program
 from pyvrrp.runtime.channel import Channel
 from pyvrrp.runtime.exit_status import ExitStatus

@@ -5,7 +5,7 @@ from __future__ import annotations
 from importlib import import_module
 from typing import Final
 
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
 
 DISK_TIMEOUT_SECONDS: Final = 5.0
 """How long a worker's child process may wait for a disk."""

@@ -20,8 +20,8 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pyvrrp.core.notes import Level
-from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, fork
-from pyvrrp.kernel.system import EXHAUSTED
+from pyvrrp.kernel.process.child import CHILD_TIMEOUT_SECONDS, fork
+from pyvrrp.kernel.process.system import EXHAUSTED
 from pyvrrp.runtime.options import FACILITIES, Options
 from pyvrrp.terminal import printable_lines
 from pyvrrp.url_passwords import hide_url_passwords

@@ -17,8 +17,8 @@ from importlib.util import cache_from_source
 from struct import pack
 from typing import Final
 
-from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, Call, is_silent, kept
 from pyvrrp.kernel.libc import memfd_create
+from pyvrrp.kernel.process.child import CHILD_TIMEOUT_SECONDS, Call, is_silent, kept
 
 _PACKAGE: Final = "pyvrrp"
 _NOT_NEEDED: Final = ("cli", "tools")

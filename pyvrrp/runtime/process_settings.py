@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netlink import receive_buffers
-from pyvrrp.kernel.process_settings import ProcessSettings, apply, raise_priority
-from pyvrrp.kernel.rights import forbid_core_files, forbid_new_privileges, keep_capabilities
+from pyvrrp.kernel.process.process_settings import ProcessSettings, apply, raise_priority
+from pyvrrp.kernel.process.rights import forbid_core_files, forbid_new_privileges, keep_capabilities
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.runtime.log import Log

@@ -1,6 +1,6 @@
 """Which scripts a worker runs, and the script starter that the workers share to save memory.
 
-A worker launches a starter of its own if this one dies (`kernel.processes.Starter`).
+A worker launches a starter of its own if this one dies (`kernel.user_scripts.processes.Starter`).
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class SharedStarter:
         """The file descriptors for a new process: the socket to the starter, but only for a worker with scripts."""
         if not any(scripts_of(role, config)):
             return []
-        from pyvrrp.kernel.processes import launch
+        from pyvrrp.kernel.user_scripts.processes import launch
 
         if self._listener is not None and _is_closed(self._listener):
             self._listener.close()

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.child import start_program
+from pyvrrp.kernel.process.child import start_program
 from pyvrrp.runtime import own_program
 from pyvrrp.runtime.signals import DUMPS
 

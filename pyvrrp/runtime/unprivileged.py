@@ -1,6 +1,6 @@
 """Runs a function that reads data of other machines in a child process, which drops its privileges first.
 
-The answer is JSON. A pickled one, as with `kernel.child.in_child`, could run code in the supervisor.
+The answer is JSON. A pickled one, as with `kernel.process.child.in_child`, could run code in the supervisor.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from functools import partial
 from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError, reason_of
-from pyvrrp.kernel.child import fork, give_up
-from pyvrrp.kernel.rights import change_to_nobody, keep_for_other_user, use_only
+from pyvrrp.kernel.process.child import fork, give_up
+from pyvrrp.kernel.process.rights import change_to_nobody, keep_for_other_user, use_only
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 
 _T = TypeVar("_T")

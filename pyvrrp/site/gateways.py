@@ -12,12 +12,12 @@ from contextlib import suppress
 from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.kernel.forwarding import disabled_sysctl, is_guest_bridge, is_vpn_device
+from pyvrrp.kernel.devices.forwarding import disabled_sysctl, is_guest_bridge, is_vpn_device
 from pyvrrp.net import ADMIN_PORTS
 from pyvrrp.site.temporary_ports import EPHEMERAL
 
 if TYPE_CHECKING:
-    from pyvrrp.kernel.listeners import Listener
+    from pyvrrp.kernel.sockets.listeners import Listener
     from pyvrrp.model.config import Config
     from pyvrrp.model.failover_groups import FailoverGroup
     from pyvrrp.model.vrrp import VrrpInstance
@@ -70,7 +70,7 @@ def find_gateways(
 
 def read_gateways(config: Config) -> dict[str, GatewayLikelihood]:
     """Return the result of `find_gateways` for the current network namespace. This reads no file."""
-    from pyvrrp.kernel.listeners import read_sockets  # `pyvrrp check` does not need it
+    from pyvrrp.kernel.sockets.listeners import read_sockets  # `pyvrrp check` does not need it
 
     with suppress(OSError):
         devices = [name for _, name in socket.if_nameindex()]

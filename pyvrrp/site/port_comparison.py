@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from zlib import crc32
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.observe.others import ClosedPort

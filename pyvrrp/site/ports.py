@@ -16,9 +16,9 @@ from functools import cache
 from typing import Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.devices.rtnetlink import dump_addresses
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.rtnetlink import dump_addresses
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance

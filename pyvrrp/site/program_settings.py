@@ -12,7 +12,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
-from pyvrrp.kernel.listeners import Process
+from pyvrrp.kernel.sockets.listeners import Process
 from pyvrrp.site.programs import Binding, by_process
 
 DNSMASQ: Final = "dnsmasq"

@@ -14,8 +14,8 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.listeners import Listener
-from pyvrrp.kernel.tcp_sockets import read_tcp_sockets
+from pyvrrp.kernel.sockets.listeners import Listener
+from pyvrrp.kernel.sockets.tcp_sockets import read_tcp_sockets
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.config.process_searches import GREPS, matches, operands_of, options_of, pipelines
 from pyvrrp.core.tracking.process import NAME_MAX, ProcessMachine
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import PROCESS_SEARCHES, Command
 from pyvrrp.model.tracked import Tracker, TrackProcess, program_name

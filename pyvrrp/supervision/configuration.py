@@ -22,10 +22,10 @@ from pyvrrp.config.scripts import script_problems
 from pyvrrp.config.vrrp.authentication import with_keys
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
-from pyvrrp.kernel import garbage
-from pyvrrp.kernel.child import wait_for
 from pyvrrp.kernel.config_files import Files, NameFiles
-from pyvrrp.kernel.scripts import ScriptFiles
+from pyvrrp.kernel.process import garbage
+from pyvrrp.kernel.process.child import wait_for
+from pyvrrp.kernel.user_scripts.scripts import ScriptFiles
 from pyvrrp.model.config import Config
 from pyvrrp.runtime.exit_status import ExitStatus
 from pyvrrp.runtime.options import Options
@@ -150,7 +150,7 @@ def check_interfaces(loaded: Loaded) -> Loaded:
     """Add a problem for each network device that does not exist."""
     if not loaded.interfaces:
         return loaded
-    from pyvrrp.kernel.rtnetlink import main_name
+    from pyvrrp.kernel.devices.rtnetlink import main_name
 
     try:
         present = {name for _, name in socket.if_nameindex()}
@@ -296,7 +296,7 @@ def _is_over(problem: ConfigProblem) -> bool:
     """Whether the missing network device exists now."""
     if not problem.device:
         return False
-    from pyvrrp.kernel.rtnetlink import device_index
+    from pyvrrp.kernel.devices.rtnetlink import device_index
 
     return device_index(problem.device) > 0
 

@@ -16,8 +16,8 @@ def with_device_names(config: Config, running: Config | None = None) -> Config:
     if not any(instance.vmacs for instance in config.vrrp_instances):
         return config
     from pyvrrp.core.vrrp.vmacs import choose_names, purposes, saved_purposes
+    from pyvrrp.kernel.devices.vmacs import LinuxVmacs
     from pyvrrp.kernel.saved_settings import SUFFIX, read_saved
-    from pyvrrp.kernel.vmacs import LinuxVmacs
     from pyvrrp.model.found_device import FoundDevice
 
     present: dict[str, FoundDevice] = {}

@@ -12,8 +12,8 @@ from shlex import join
 from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.core.notes import Level
-from pyvrrp.kernel.confinement import Confinement, read_confinement
 from pyvrrp.kernel.errors import how_to_grant
+from pyvrrp.kernel.process.confinement import Confinement, read_confinement
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import PROCESS_SEARCHES
@@ -78,7 +78,7 @@ def _hidden_processes(config: Config) -> Iterator[MissingRight]:
     trackers += [f"vrrp_script {tracked.name}" for tracked in searching]
     if not trackers:
         return
-    from pyvrrp.kernel.process_namespaces import sees_only_own_container
+    from pyvrrp.kernel.process.process_namespaces import sees_only_own_container
 
     if sees_only_own_container():
         effect = f"{trackers[0]} cannot find a process of the host"

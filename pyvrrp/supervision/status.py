@@ -122,7 +122,7 @@ class StatusReader:
         # These import the classes of pools, drains and other directors, which would slow down each start.
         # An import opens a file, and the client may have got the last free descriptor.
         with self._release_descriptors():
-            from pyvrrp.kernel.tables import read_tables
+            from pyvrrp.kernel.netfilter.tables import read_tables
             from pyvrrp.observe.status import Status, TableSnapshot
             from pyvrrp.site.disabled_ipv6 import find_disabled_ipv6
         self._release_descriptors = nullcontext  # the modules stay loaded

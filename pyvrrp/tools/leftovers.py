@@ -9,7 +9,7 @@ from shlex import quote
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries, left_addresses, removal
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.kernel.netns import namespace_path, visit
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import OWNER_FILE, find_events

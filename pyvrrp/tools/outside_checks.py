@@ -33,7 +33,7 @@ def count_addresses(loaded: Loaded) -> Loaded:
     if not any(_advertised(instance) > FEW for instance in loaded.config.vrrp_instances):
         return loaded
     from pyvrrp.core.vrrp.advertiser import addresses_that_fit
-    from pyvrrp.kernel.links import LinuxLinks
+    from pyvrrp.kernel.devices.links import LinuxLinks
 
     try:
         with closing(LinuxLinks()) as links:

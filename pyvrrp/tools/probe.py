@@ -17,7 +17,7 @@ from typing import Final
 from pyvrrp.checkers.outcome import CheckFailed, Passed
 from pyvrrp.checkers.runner import run_check
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.processes import Programs, Starter
+from pyvrrp.kernel.user_scripts.processes import Programs, Starter
 from pyvrrp.model.checkers import BY_CLASS, Checker, CheckTiming, HttpCheck, MiscCheck
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint

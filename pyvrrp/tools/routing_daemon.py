@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from pyvrrp.core.lvs.snapshot import AnnouncementSnapshot, RouteSnapshot
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.processlist import process_command, process_ids, process_name
+from pyvrrp.kernel.process.processlist import process_command, process_ids, process_name
 from pyvrrp.observe.selection import is_elsewhere
 from pyvrrp.observe.status import Status
 

@@ -10,8 +10,8 @@ from typing import Final
 from pyvrrp.core.nft import removal
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.kernel.netns import visit
-from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.kernel.saved_settings import TABLES, SavedSettings, read_saved
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.runtime.log import Log

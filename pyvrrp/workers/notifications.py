@@ -12,7 +12,7 @@ from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import GlobalDefs
 
 if TYPE_CHECKING:
-    from pyvrrp.kernel.processes import Identity
+    from pyvrrp.kernel.user_scripts.processes import Identity
     from pyvrrp.model.scripts import Command
     from pyvrrp.notify.fifo import Fifos
     from pyvrrp.notify.in_order import ScriptQueues
@@ -150,6 +150,6 @@ class Notifications:
             self._fifos.close()
 
     def _identify(self, user: str | None, group: str | None) -> Identity | None:
-        from pyvrrp.kernel.processes import identify
+        from pyvrrp.kernel.user_scripts.processes import identify
 
         return identify(user, group, self._definitions.scripts)

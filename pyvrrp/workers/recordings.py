@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.runtime import late_imports
 from pyvrrp.runtime.log import Log
 from pyvrrp.runtime.messages import Recorded

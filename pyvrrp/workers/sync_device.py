@@ -14,10 +14,10 @@ from typing import Final, NamedTuple
 from pyvrrp.core.lvs.ipvs_settings import SyncRole, plan_sync
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.devices.rtnetlink import dump_addresses
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.netns import visit
-from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.model.globals import SyncDaemon
 
 _POLL_SECONDS: Final = 1.0

@@ -26,12 +26,12 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from pyvrrp.core.notes import Histogram, Level
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel import garbage
-from pyvrrp.kernel.child import reap
 from pyvrrp.kernel.netns import enter
-from pyvrrp.kernel.process_title import set_command_line
-from pyvrrp.kernel.system import EXHAUSTED, return_free_memory
-from pyvrrp.kernel.throttle import Throttle
+from pyvrrp.kernel.process import garbage
+from pyvrrp.kernel.process.child import reap
+from pyvrrp.kernel.process.process_title import set_command_line
+from pyvrrp.kernel.process.system import EXHAUSTED, return_free_memory
+from pyvrrp.kernel.process.throttle import Throttle
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import GlobalDefs
 from pyvrrp.runtime import own_program
@@ -89,7 +89,7 @@ if TYPE_CHECKING:
     import asyncio
 
     from pyvrrp.core.notes import Note
-    from pyvrrp.kernel.processes import Process, Programs, Starter
+    from pyvrrp.kernel.user_scripts.processes import Process, Programs, Starter
     from pyvrrp.model.scripts import Command
     from pyvrrp.model.tracked_pools import PoolResult
     from pyvrrp.notify.fifo import Fifos
@@ -213,7 +213,7 @@ class Worker:
 
     def _get_programs(self) -> Programs:
         if self._programs is None:
-            from pyvrrp.kernel.processes import Programs, Starter
+            from pyvrrp.kernel.user_scripts.processes import Programs, Starter
 
             if self._starter is None:
                 self._starter = Starter(partial(self.log, Level.WARNING), self._starter_socket)

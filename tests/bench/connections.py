@@ -11,7 +11,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from pyvrrp.kernel.conntrack import Conntrack
+from pyvrrp.kernel.netfilter.conntrack import Conntrack
 from pyvrrp.wire.connections import Connection, FourTuple
 from tests.topology.helpers.gateways import GATEWAY, OUTSIDE, SERVER, Gateways, helper
 from tests.topology.helpers.lab import Lab

@@ -68,7 +68,7 @@ def http(size: int) -> Callable[[], object]:
 
 def netlink(size: int) -> Callable[[], object]:
     """A dump of the addresses in a network namespace of its own."""
-    from pyvrrp.kernel.links import LinuxLinks
+    from pyvrrp.kernel.devices.links import LinuxLinks
 
     assert ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "it needs root"
     lines = "".join(f"address add 10.{n >> 16}.{n >> 8 & 255}.{n & 255}/32 dev lo\n" for n in range(1, size))

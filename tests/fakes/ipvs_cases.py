@@ -1,4 +1,6 @@
-"""What IPVS does. tests/unit/kernel/test_ipvs_fakes.py runs each case on a real kernel, and on the fake of that part.
+"""What IPVS does.
+
+tests/unit/kernel/lvs/test_ipvs_fakes.py runs each case on a real kernel, and on the fake of that part.
 
 Add a case here before you teach a fake something new.
 """

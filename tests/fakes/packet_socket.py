@@ -9,8 +9,8 @@ import socket
 from collections.abc import Callable, Iterable
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import ALL_PROTOCOLS, Frame, PacketSocket
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import ALL_PROTOCOLS, Frame, PacketSocket
 
 
 class FakeNetwork:

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.notes import Level, Note
-from pyvrrp.kernel.processes import Process, start
+from pyvrrp.kernel.user_scripts.processes import Process, start
 from pyvrrp.model.scripts import Command, ScriptRules
 from pyvrrp.notify.fifo import Fifos
 from pyvrrp.runtime.options import Options

@@ -33,7 +33,7 @@ from itertools import count, islice
 from pathlib import Path
 from typing import NamedTuple
 
-from pyvrrp.kernel.conntrack import Conntrack
+from pyvrrp.kernel.netfilter.conntrack import Conntrack
 from pyvrrp.kernel.netlink import Netlink
 from pyvrrp.kernel.sysctl import conntrack_size
 from pyvrrp.wire.connections import Connection, FourTuple

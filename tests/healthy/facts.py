@@ -13,7 +13,7 @@ from ipaddress import ip_interface
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
+from pyvrrp.kernel.sockets.listeners import Listener, read_listeners, read_programs
 from pyvrrp.observe.control import HEALTH, POOL_HEALTH, VERSION, sockets
 from pyvrrp.tools.diagnosis.facts import Device
 from pyvrrp.tools.diagnosis.firewall import Firewall

@@ -21,7 +21,7 @@ from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.extensions.peers.pair import Pair
-from pyvrrp.kernel.listeners import Listener, Process, Sockets
+from pyvrrp.kernel.sockets.listeners import Listener, Process, Sockets
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.net import Address
 from pyvrrp.observe.codec import from_json

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from tests.interop.helpers.pairs import reaches, until_reached
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, crash
 from tests.topology.helpers.lab import VIP, Lab, instance

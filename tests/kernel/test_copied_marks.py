@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.cli.server_reader import ServerReader
-from pyvrrp.kernel.ipvs_connections import counters
+from pyvrrp.kernel.lvs.ipvs_connections import counters
 from tests.kernel.helpers.copying_pair import INSIDE, copied
 from tests.kernel.helpers.traffic_bed import (
     CLIENT,

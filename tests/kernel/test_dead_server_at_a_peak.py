@@ -7,7 +7,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from pyvrrp.kernel.system import raise_open_files
+from pyvrrp.kernel.process.system import raise_open_files
 from tests.faults.peaks import REQUEST, SITES, SMALL, crowd, prepare
 from tests.faults.sites import SERVERS, FaultSite
 from tests.kernel.helpers.full_tables import FullTables

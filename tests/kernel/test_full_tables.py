@@ -14,7 +14,7 @@ import pytest
 
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome
 from pyvrrp.checkers.runner import run_check
-from pyvrrp.kernel.processes import spawn
+from pyvrrp.kernel.user_scripts.processes import spawn
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck, MiscCheck, PingCheck, TcpCheck, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp import api
-from pyvrrp.kernel import ipvs_connections
+from pyvrrp.kernel.lvs import ipvs_connections
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.helpers.copying_pair import copied
 from tests.kernel.helpers.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, public, server, virtual

@@ -29,8 +29,8 @@ from pyvrrp.core.lvs.ipvs_table import (
     plan,
 )
 from pyvrrp.errors import KernelFault
-from pyvrrp.kernel import ipvs_messages
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs import ipvs_messages
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.netlink import Netlink, receive_buffers
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey

@@ -16,9 +16,9 @@ import pytest
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.connection_copies import ipvs_stream
 from pyvrrp.extensions.connection_copies.ipvs_stream import ForgedReportError, Stream
-from pyvrrp.kernel import ipvs_connections
-from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.ipvs_listing import Listing, read_connections
+from pyvrrp.kernel.lvs import ipvs_connections
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs_listing import Listing, read_connections
 from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, saved_files
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon

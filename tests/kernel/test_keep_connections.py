@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.kernel.ipvs_listing import read_connections
+from pyvrrp.kernel.lvs.ipvs_listing import read_connections
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.helpers.copying_pair import INSIDE, configuration, copied
 from tests.kernel.helpers.traffic_bed import CLIENT, VIP, TrafficBed

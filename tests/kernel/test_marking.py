@@ -13,7 +13,7 @@ import pytest
 
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.messages import ApplyTable, Started, TableRead
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
 from tests.topology.helpers.net import Host, Net, inside
 from tests.unit.config.helpers.files import loaded

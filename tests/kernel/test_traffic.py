@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from tests.kernel.helpers.status_line import StatusLine

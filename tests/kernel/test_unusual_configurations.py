@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.core.lvs.ipvs_table import Table
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.netns import NAMED
 from pyvrrp.model.globals import IpvsTimeouts
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon

@@ -19,7 +19,7 @@ TESTS = [
     f"tests/unit/{name}"
     for name in (
         "cli/test_help.py",
-        "kernel/test_addresses.py",
+        "kernel/devices/test_addresses.py",
         "kernel/test_netlink.py",
         "notify",
         "checkers/test_udp.py",

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from pyvrrp.core.lvs.ipvs_table import Destination, Service, services_of
 from pyvrrp.core.lvs.snapshot import Traffic
-from pyvrrp.kernel.ipvs_messages import (
+from pyvrrp.kernel.lvs.ipvs_messages import (
     DestinationReader,
     decode_destination,
     decode_service,

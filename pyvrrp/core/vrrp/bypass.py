@@ -1,4 +1,7 @@
-"""Decides which advertisements may bypass the firewall while the conntrack table is full. See `kernel.bypass`."""
+"""Decides which advertisements may bypass the firewall while the conntrack table is full.
+
+See `kernel.netfilter.bypass`.
+"""
 
 from __future__ import annotations
 

@@ -33,8 +33,8 @@ from pyvrrp.exporters.snmp.agentx import (
 from pyvrrp.exporters.snmp.mibs import view
 from pyvrrp.exporters.snmp.mibs.mib import END_OF_MIB_VIEW, Change, View
 from pyvrrp.exporters.snmp.mibs.source import Source, subtrees
-from pyvrrp.kernel.links import LinuxLinks
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.devices.links import LinuxLinks
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.control import ControlError, read_status
 from pyvrrp.observe.status import Status

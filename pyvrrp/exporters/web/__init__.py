@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.control import METRICS, OVERVIEW, ControlError

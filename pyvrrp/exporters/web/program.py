@@ -28,7 +28,7 @@ from pyvrrp.exporters.web.http_server import Request, Response, Server, Text, er
 from pyvrrp.exporters.web.page.page import status_page
 from pyvrrp.exporters.web.page.public import public_part
 from pyvrrp.exporters.web.prometheus import OPENMETRICS, PLAIN, Family, all_families, text_parts
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import METRICS, OVERVIEW

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.child import wait_for
+from pyvrrp.kernel.process.child import wait_for
 from pyvrrp.model.clouds import Cloud
 from pyvrrp.observe.status import CloudSnapshot, CloudState
 from pyvrrp.supervision.state_follower import StateFollower

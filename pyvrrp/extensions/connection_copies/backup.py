@@ -27,8 +27,8 @@ from pyvrrp.extensions.link.helper_settings import BindingPool, HelperSettings
 from pyvrrp.extensions.link.link_sockets import connect
 from pyvrrp.extensions.link.messages import Messages
 from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
-from pyvrrp.kernel import ipvs_connections
-from pyvrrp.kernel.conntrack import Conntrack
+from pyvrrp.kernel.lvs import ipvs_connections
+from pyvrrp.kernel.netfilter.conntrack import Conntrack
 from pyvrrp.observe.status import ConnectionsSnapshot
 from pyvrrp.runtime.helper_process import start_task
 from pyvrrp.time_units import SECOND, Instant

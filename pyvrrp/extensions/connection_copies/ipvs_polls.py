@@ -14,8 +14,8 @@ from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.connection_copies.ipvs_reports import ReportReader, StreamState, lifetime
 from pyvrrp.extensions.connection_copies.moving import COPY_TIMEOUT_SECONDS
 from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
-from pyvrrp.kernel.ipvs_connections import ConnectionTable, Counters
-from pyvrrp.kernel.ipvs_listing import ConnectionReader
+from pyvrrp.kernel.lvs.ipvs_connections import ConnectionTable, Counters
+from pyvrrp.kernel.lvs.ipvs_listing import ConnectionReader
 from pyvrrp.wire import ipvs_connections as ipvs
 
 _LARGE_ROWS: Final = 1000

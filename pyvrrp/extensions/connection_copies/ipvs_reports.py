@@ -15,7 +15,7 @@ from pyvrrp.errors import KernelError, WireError
 from pyvrrp.extensions.connection_copies.ipvs_stream import ForgedReportError, Stream
 from pyvrrp.extensions.connection_copies.moving import COPY_TIMEOUT_SECONDS
 from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
-from pyvrrp.kernel.ipvs import REFRESH_SECONDS
+from pyvrrp.kernel.lvs.ipvs import REFRESH_SECONDS
 from pyvrrp.wire import ipvs_connections as ipvs
 
 _STEP_DATAGRAMS: Final = 100

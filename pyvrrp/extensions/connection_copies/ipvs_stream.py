@@ -22,13 +22,13 @@ from typing import Final
 
 from pyvrrp.core.lvs.ipvs_settings import StartSync, StopSync, SyncRole
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import translated
-from pyvrrp.kernel.ipvs import STREAM_SYSCTLS, LinuxIpvs, restore_sync_sysctls
-from pyvrrp.kernel.ipvs_connections import is_loaded
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.lvs.ipvs import STREAM_SYSCTLS, LinuxIpvs, restore_sync_sysctls
+from pyvrrp.kernel.lvs.ipvs_connections import is_loaded
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.kernel.saved_settings import SavedSettings
-from pyvrrp.kernel.socket_buffers import set_receive_buffer
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.socket_buffers import set_receive_buffer
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
 

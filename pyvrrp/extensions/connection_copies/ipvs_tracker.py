@@ -18,7 +18,7 @@ from pyvrrp.extensions.connection_copies.ipvs_reports import ReportReader, Strea
 from pyvrrp.extensions.connection_copies.ipvs_stream import Stream
 from pyvrrp.extensions.connection_copies.moving import MAX_IPVS_CONNECTIONS
 from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
-from pyvrrp.kernel.ipvs_connections import ConnectionTable
+from pyvrrp.kernel.lvs.ipvs_connections import ConnectionTable
 from pyvrrp.wire import ipvs_connections as ipvs
 
 _READ_INTERVAL_SECONDS: Final = 0.5

@@ -23,8 +23,8 @@ from pyvrrp.extensions.link.helper_settings import HelperSettings
 from pyvrrp.extensions.link.link_sockets import has_lost_device, listen
 from pyvrrp.extensions.link.messages import MAX_DIRECTORS, Messages
 from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
-from pyvrrp.kernel import conntrack
-from pyvrrp.kernel.ipvs_connections import ConnectionTable
+from pyvrrp.kernel.lvs.ipvs_connections import ConnectionTable
+from pyvrrp.kernel.netfilter import conntrack
 from pyvrrp.kernel.saved_settings import SYNC, SavedSettings
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.observe.status import ConnectionsSnapshot

@@ -9,9 +9,9 @@ from typing import Final
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.helper_settings import HelperSettings
-from pyvrrp.kernel.containers import Containers
+from pyvrrp.kernel.devices.containers import Containers
+from pyvrrp.kernel.devices.rtnetlink import dump_addresses
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attribute
-from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.wire.connections import Connection, FourTuple
 
 COPY_TIMEOUT_SECONDS: Final = 300

@@ -28,11 +28,11 @@ from pyvrrp.extensions.dhcp.uplink import Uplink
 from pyvrrp.extensions.link.helper_settings import HelperSettings
 from pyvrrp.extensions.link.messages import Messages
 from pyvrrp.extensions.link.supervisor_reports import INTERNET, SupervisorReports
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.expiring_addresses import LIFETIME, ExpiringAddresses
-from pyvrrp.kernel.neighbor import Neighbor
-from pyvrrp.kernel.routing import LinuxRouting
+from pyvrrp.kernel.devices.expiring_addresses import LIFETIME, ExpiringAddresses
+from pyvrrp.kernel.devices.neighbor import Neighbor
+from pyvrrp.kernel.routes.routing import LinuxRouting
 from pyvrrp.kernel.saved_settings import SavedSettings
+from pyvrrp.kernel.sockets import bpf
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.lvs import AnnouncedAddress
 from pyvrrp.model.routing import Metrics, Route

@@ -14,12 +14,12 @@ from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.dhcp.silence import silence
-from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.devices import rtnetlink as rt
+from pyvrrp.kernel.devices.vmacs import LinuxVmacs
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Monitor, Netlink, attribute
 from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.kernel.sysctl import LinuxSysctls
-from pyvrrp.kernel.vmacs import LinuxVmacs
 
 _NO_IPV6: Final = "net/ipv6/conf/{}/disable_ipv6"
 _ARP_IGNORE: Final = "net/ipv4/conf/{}/arp_ignore"

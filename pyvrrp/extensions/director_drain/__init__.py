@@ -12,5 +12,5 @@ It runs in the supervisor, and is imported at the first drain.
 - `deprecation`: keeps local programs from connecting from IPv6 VIPs
 - `requirements`: says what a director needs if its kernel refuses to forward
 
-`kernel.drain_changes` changes the kernel.
+`kernel.routes.drain_changes` changes the kernel.
 """

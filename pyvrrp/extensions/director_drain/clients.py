@@ -21,14 +21,15 @@ from pyvrrp.errors import KernelError
 from pyvrrp.extensions.connection_copies.moving import OwnAddresses
 from pyvrrp.extensions.director_drain.replies import Hop, find_hops, find_missing_routes
 from pyvrrp.extensions.link.director_link import PORT
-from pyvrrp.kernel import conntrack, tcp_sockets
-from pyvrrp.kernel.containers import Containers
+from pyvrrp.kernel.devices.containers import Containers
 from pyvrrp.kernel.errors import kernel_error, translated
-from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.ipvs_listing import ConnectionReader, Listing
-from pyvrrp.kernel.listeners import Listener, read_sockets
-from pyvrrp.kernel.route_lookups import Packet, find_route, has_mark_rules
-from pyvrrp.kernel.tcp_sockets import TcpSocket, read_tcp_sockets
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs_listing import ConnectionReader, Listing
+from pyvrrp.kernel.netfilter import conntrack
+from pyvrrp.kernel.routes.route_lookups import Packet, find_route, has_mark_rules
+from pyvrrp.kernel.sockets import tcp_sockets
+from pyvrrp.kernel.sockets.listeners import Listener, read_sockets
+from pyvrrp.kernel.sockets.tcp_sockets import TcpSocket, read_tcp_sockets
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Address
 from pyvrrp.wire.connections import Connection, FourTuple

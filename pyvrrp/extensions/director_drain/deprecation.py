@@ -16,7 +16,7 @@ from ipaddress import IPv6Network
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.devices import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.net import Address
 

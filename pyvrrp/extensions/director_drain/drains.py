@@ -18,7 +18,7 @@ from pyvrrp.extensions.director_drain.deprecation import Deprecate, Deprecation
 from pyvrrp.extensions.director_drain.network import Network, read_network
 from pyvrrp.extensions.director_drain.records import Record, Records, read_in_child
 from pyvrrp.extensions.link.messages import DRAINS
-from pyvrrp.kernel.tcp_sockets import check_reset
+from pyvrrp.kernel.sockets.tcp_sockets import check_reset
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError

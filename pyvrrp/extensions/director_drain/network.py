@@ -15,9 +15,9 @@ from pyvrrp.core.drain.rules import Path
 from pyvrrp.core.vrrp.firewall import is_writable_name
 from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.helper_settings import vrrp_devices
-from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.devices import rtnetlink as rt
+from pyvrrp.kernel.devices.vmacs import LinuxVmacs
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.net import Address, Interface
 from pyvrrp.observe.control import BadRequestError

@@ -15,9 +15,9 @@ from typing import Final
 from pyvrrp.core.drain.messages import MAX_SEGMENTS, Segment, Service
 from pyvrrp.core.drain.rules import Path
 from pyvrrp.extensions.director_drain.network import Network
-from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import translated
-from pyvrrp.kernel.packet_socket import SEND_ONLY, PacketSocket
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import SEND_ONLY, PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.wire import probes
 from pyvrrp.wire.neighbors import ETHERTYPE_IPV4, ETHERTYPE_IPV6

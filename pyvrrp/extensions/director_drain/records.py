@@ -22,9 +22,9 @@ from pyvrrp.extensions.director_drain import clients
 from pyvrrp.extensions.director_drain.network import Link, Network
 from pyvrrp.extensions.director_drain.probes import Receiver
 from pyvrrp.extensions.director_drain.requirements import unmet_requirement
-from pyvrrp.kernel.child import Call
-from pyvrrp.kernel.drain_changes import KernelChanges
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.child import Call
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.routes.drain_changes import KernelChanges
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError

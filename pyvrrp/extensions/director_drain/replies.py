@@ -10,7 +10,7 @@ from functools import cache
 from typing import TYPE_CHECKING, TypeAlias
 
 from pyvrrp.core.drain.routes import MasterRouting, RouteEntry
-from pyvrrp.kernel.route_lookups import Packet, find_entries, next_hops, routes_to
+from pyvrrp.kernel.routes.route_lookups import Packet, find_entries, next_hops, routes_to
 from pyvrrp.model.routing import MAIN
 from pyvrrp.net import Address
 

@@ -20,7 +20,7 @@ from pyvrrp.extensions.director_drain.clients import Client, Offer, Tables, read
 from pyvrrp.extensions.director_drain.network import Network
 from pyvrrp.extensions.director_drain.replies import find_hops
 from pyvrrp.extensions.link.director_link import PORT
-from pyvrrp.kernel.listeners import read_sockets
+from pyvrrp.kernel.sockets.listeners import read_sockets
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.site.master_actions import master_actions

@@ -20,7 +20,7 @@ from pyvrrp.extensions.director_drain.survey import backup_actions, check_instan
 from pyvrrp.extensions.failover import command as failover
 from pyvrrp.extensions.failover import gateway_probe
 from pyvrrp.extensions.local_services import stored_data
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import describe_failures, fault

@@ -20,8 +20,8 @@ from pyvrrp.extensions.connection_copies.master import Master, create_tracker
 from pyvrrp.extensions.link.helper_settings import HelperSettings, ResetSettings, start_requirements
 from pyvrrp.extensions.link.messages import Messages
 from pyvrrp.extensions.link.supervisor_reports import SupervisorReports
-from pyvrrp.kernel.conntrack import Conntrack
-from pyvrrp.kernel.ipvs_connections import stop_daemon
+from pyvrrp.kernel.lvs.ipvs_connections import stop_daemon
+from pyvrrp.kernel.netfilter.conntrack import Conntrack
 from pyvrrp.kernel.saved_settings import SYNC, UPLINK, SavedSettings
 from pyvrrp.observe.codec import from_json
 from pyvrrp.runtime.helper_process import become_nobody, expected_requirements, frames, log, run

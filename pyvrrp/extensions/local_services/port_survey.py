@@ -14,9 +14,9 @@ from typing import Final
 from pyvrrp.core.lvs.ipvs_table import Table
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.child import in_child
-from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.listeners import read_listeners, read_programs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
+from pyvrrp.kernel.process.child import in_child
+from pyvrrp.kernel.sockets.listeners import read_listeners, read_programs
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Final, Protocol
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.extensions.link.messages import MAX_MESSAGE_LENGTH, STORED_DATA_ANSWERS, STORED_DATA_QUESTIONS
-from pyvrrp.kernel.child import in_child
-from pyvrrp.kernel.listeners import read_listeners, read_programs
+from pyvrrp.kernel.process.child import in_child
+from pyvrrp.kernel.sockets.listeners import read_listeners, read_programs
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError

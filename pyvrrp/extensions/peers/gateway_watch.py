@@ -14,9 +14,9 @@ from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.sysctl import LinuxSysctls
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.others import MissingForwarding, OtherDirector, OtherInstance
 from pyvrrp.site.gateways import GatewayLikelihood, forwarded_versions, has_uplink, read_forwarding, read_gateways
 from pyvrrp.site.master_actions import MasterActions, master_actions

@@ -33,8 +33,8 @@ from pyvrrp.extensions.peers.other_directors import RELEASED_VIPS_KEY, SHARES_DR
 from pyvrrp.extensions.peers.port_watch import PortWatch
 from pyvrrp.extensions.peers.this_director import ThisDirector, compares_ports
 from pyvrrp.extensions.peers.unusable_pools import without_failed_checks
-from pyvrrp.kernel.child import in_child, wait_for
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.child import in_child, wait_for
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.control import HEALTH, POOL_HEALTH, ControlError
 from pyvrrp.observe.known_directors import FILE, KnownDirector, KnownDirectors, own_changes, read_known_directors

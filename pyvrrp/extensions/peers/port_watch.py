@@ -21,10 +21,10 @@ from pyvrrp.extensions.link.messages import PORTS
 from pyvrrp.extensions.peers.other_directors import read_served_ports
 from pyvrrp.extensions.peers.this_director import describe_ports
 from pyvrrp.kernel.libc import set_scheduler
-from pyvrrp.kernel.listeners import Process, Sockets, read_programs, read_sockets, with_owners
 from pyvrrp.kernel.netns import current_id
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.sockets.listeners import Process, Sockets, read_programs, read_sockets, with_owners
 from pyvrrp.kernel.sysctl import LinuxSysctls
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.model.config import Config
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.runtime.unprivileged import drop_privileges, in_unprivileged_child

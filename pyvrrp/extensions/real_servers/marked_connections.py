@@ -11,8 +11,8 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
 
-from pyvrrp.kernel.child import in_child
-from pyvrrp.kernel.ipvs_listing import Listing, parse_endpoint, parse_rows, read_connections
+from pyvrrp.kernel.lvs.ipvs_listing import Listing, parse_endpoint, parse_rows, read_connections
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import VirtualServer

@@ -22,11 +22,11 @@ from pyvrrp.extensions.resets.core.recount import Recount
 from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, Schedule
 from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
 from pyvrrp.extensions.resets.sender import Sender, send_tickles, stopped_by_full_table
-from pyvrrp.kernel import ipvs_connections
-from pyvrrp.kernel.ipsec import behind_ipsec
-from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.neighbor import SignsOfLife
-from pyvrrp.kernel.tables import TABLE_IS_FULL
+from pyvrrp.kernel.devices.neighbor import SignsOfLife
+from pyvrrp.kernel.lvs import ipvs_connections
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
+from pyvrrp.kernel.netfilter.tables import TABLE_IS_FULL
+from pyvrrp.kernel.routes.ipsec import behind_ipsec
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json_text

@@ -22,10 +22,10 @@ from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, BATCH_SIZE
 from pyvrrp.extensions.resets.core.situation import Situation
 from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
 from pyvrrp.extensions.resets.sender import Sender, send_probes, stopped_by_full_table
-from pyvrrp.kernel import tcp_sockets
+from pyvrrp.kernel.devices.rtnetlink import dump_addresses
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.rtnetlink import dump_addresses
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.sockets import tcp_sockets
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.reset_servers import describe_told

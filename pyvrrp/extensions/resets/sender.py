@@ -18,11 +18,12 @@ from typing import Final
 from pyvrrp.errors import KernelError, KernelFault, reason_of
 from pyvrrp.extensions.resets.core.schedule import Tickle
 from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
-from pyvrrp.kernel import bpf, conntrack
+from pyvrrp.kernel.devices.rtnetlink import device_index
+from pyvrrp.kernel.devices.vmacs import LinuxVmacs
 from pyvrrp.kernel.errors import translated
-from pyvrrp.kernel.rtnetlink import device_index
-from pyvrrp.kernel.tables import TABLE_IS_FULL, explain_drop
-from pyvrrp.kernel.vmacs import LinuxVmacs
+from pyvrrp.kernel.netfilter import conntrack
+from pyvrrp.kernel.netfilter.tables import TABLE_IS_FULL, explain_drop
+from pyvrrp.kernel.sockets import bpf
 from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire.connections import Connection, FourTuple
 

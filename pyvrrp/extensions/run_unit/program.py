@@ -21,7 +21,7 @@ from dbus_fast.errors import DBusFastError
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.run_unit import FINISHED, RUNS, SHOULD_RUN, STOPPED, DesiredUnit, DesiredUnits
-from pyvrrp.kernel.rights import give_up_all
+from pyvrrp.kernel.process.rights import give_up_all
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.others import UnitPhase
 from pyvrrp.observe.status import UnitSnapshot

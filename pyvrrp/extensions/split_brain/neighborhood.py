@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.rights import change_to_nobody, give_up_all
+from pyvrrp.kernel.process.rights import change_to_nobody, give_up_all
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.net import Address, Place
 from pyvrrp.reachability.neighborhood import STEADY, Neighborhood

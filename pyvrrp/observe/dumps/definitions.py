@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from typing import Final
 
-from pyvrrp.kernel.users import default_sender
+from pyvrrp.kernel.user_scripts.users import default_sender
 from pyvrrp.model.config import Config, FlushOnStop, GlobalDefs
 from pyvrrp.model.globals import (
     Buffers,

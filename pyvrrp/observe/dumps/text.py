@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.processes import identify
+from pyvrrp.kernel.user_scripts.processes import identify
 from pyvrrp.model.addresses import Scope, VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.routing import KEEPALIVED, MAIN, Encap, EncapType, Metrics, Route, RouteType, Rule, RuleAction

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp import __version__
 from pyvrrp.core.notes import Kind, Level, Note, has_priority_risen
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, Call
+from pyvrrp.kernel.process.child import CHILD_TIMEOUT_SECONDS, Call
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State

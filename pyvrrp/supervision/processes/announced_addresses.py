@@ -12,7 +12,7 @@ from typing import Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError, reason_of
-from pyvrrp.kernel.expiring_addresses import ExpiringAddresses
+from pyvrrp.kernel.devices.expiring_addresses import ExpiringAddresses
 from pyvrrp.kernel.netns import namespace_path, visit
 from pyvrrp.model.config import Config
 from pyvrrp.runtime.log import Log, log_refused

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from pyvrrp.kernel.child import given_up
+from pyvrrp.kernel.process.child import given_up
 from pyvrrp.runtime.spawn import StartedWorker
 
 if TYPE_CHECKING:

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.runtime.files import write_file

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel.process.system import SpareDescriptors
 from pyvrrp.kernel.saved_settings import ANNOUNCED, DRAIN, IPVS, TABLES, saved_files
-from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
@@ -25,8 +25,8 @@ from pyvrrp.supervision.processes.orphaned_addresses import static_resources
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.resources import Resource
-    from pyvrrp.kernel.addresses import LinuxAddresses
-    from pyvrrp.kernel.routing import LinuxRouting
+    from pyvrrp.kernel.devices.addresses import LinuxAddresses
+    from pyvrrp.kernel.routes.routing import LinuxRouting
     from pyvrrp.model.routing import Route, Rule
 
 
@@ -95,14 +95,14 @@ class KernelCleanup:
 
     def _open_addresses(self) -> LinuxAddresses:
         if self._addresses is None:
-            from pyvrrp.kernel.addresses import LinuxAddresses
+            from pyvrrp.kernel.devices.addresses import LinuxAddresses
 
             self._addresses = LinuxAddresses()
         return self._addresses
 
     def _open_routing(self) -> LinuxRouting:
         if self._routing is None:
-            from pyvrrp.kernel.routing import LinuxRouting
+            from pyvrrp.kernel.routes.routing import LinuxRouting
 
             self._routing = LinuxRouting()
         return self._routing
@@ -149,7 +149,7 @@ class KernelCleanup:
             LocalPackets(self._worker, namespace).close()
 
     def _stop_synchronisation(self, config: Config) -> None:
-        from pyvrrp.kernel.ipvs import LinuxIpvs
+        from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
         from pyvrrp.workers.vrrp.ipvs_sync import IpvsSync, sync_daemon_of
 
         daemon = sync_daemon_of(config)
@@ -191,7 +191,7 @@ def _ipvs_namespace(config: Config) -> str | None:
 
 def _remove_left_drains() -> None:
     if saved_files(suffix=DRAIN):
-        from pyvrrp.kernel.drain_changes import KernelChanges
+        from pyvrrp.kernel.routes.drain_changes import KernelChanges
 
         KernelChanges().remove_left()
 

@@ -13,8 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from pyvrrp.kernel.listeners import service_of
-from pyvrrp.kernel.processlist import process_ids
+from pyvrrp.kernel.process.processlist import process_ids
+from pyvrrp.kernel.sockets.listeners import service_of
 
 _STOP_TIMEOUT_SECONDS: Final = 10.0
 _KILL_TIMEOUT_SECONDS: Final = 2.0
@@ -22,6 +22,7 @@ _POLL_SECONDS: Final = 0.02
 _PROGRAM_COPY: Final = "/memfd:pyvrrp-program"
 """All processes of a daemon have this file open (`own_program`), under any name, except the script starter."""
 _STARTER: Final = b"\0pyvrrp.kernel.starter\0"
+"""Ends the command line of the script starter. It is only a label, which another release must recognize too."""
 
 
 def end_remaining_processes() -> None:

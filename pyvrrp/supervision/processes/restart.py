@@ -18,7 +18,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp import __version__
-from pyvrrp.kernel.child import given_up
+from pyvrrp.kernel.process.child import given_up
 from pyvrrp.runtime.own_program import VARIABLE, memory_file
 from pyvrrp.version import OLDEST_SUPPORTED, is_too_old
 

@@ -19,9 +19,9 @@ from pyvrrp.core.vrrp.receiver import Authenticator, Clock, ReceivedAdvert, vali
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.child import cpu_usage
-from pyvrrp.kernel.raw_sockets import ANCILLARY_BYTES, FAMILIES
+from pyvrrp.kernel.process.child import cpu_usage
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.raw_sockets import ANCILLARY_BYTES, FAMILIES
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance

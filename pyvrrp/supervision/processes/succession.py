@@ -22,8 +22,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pyvrrp.core.notes import Level
-from pyvrrp.kernel.child import given_up, is_runnable
-from pyvrrp.kernel.system import SpareDescriptors
+from pyvrrp.kernel.process.child import given_up, is_runnable
+from pyvrrp.kernel.process.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.observe.daemon_snapshot import WorkerSnapshot

@@ -13,7 +13,7 @@ from enum import IntEnum, auto
 from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.child import signal_child
+from pyvrrp.kernel.process.child import signal_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.runtime.channel import Channel

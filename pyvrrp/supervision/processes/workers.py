@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.child import reap
+from pyvrrp.kernel.process.child import reap
+from pyvrrp.kernel.process.system import SpareDescriptors
 from pyvrrp.kernel.saved_settings import SYNC, UPLINK, SavedSettings, remove_empty
-from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.observe.control import BadRequestError, RecordRequest

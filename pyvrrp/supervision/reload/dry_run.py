@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.tracking.file import READ, number_in
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.kernel.inotify import read_start
-from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.tracked import Tracker, TrackFile
 from pyvrrp.reload_plan.forecast import Situation, dry_run

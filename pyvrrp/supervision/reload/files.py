@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.config.exit_status import exit_status
 from pyvrrp.config.language.source import Source
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.kernel.child import wait_for
+from pyvrrp.kernel.process.child import wait_for
 from pyvrrp.runtime.files import write_text
 
 if TYPE_CHECKING:

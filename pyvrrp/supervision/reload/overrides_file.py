@@ -8,7 +8,7 @@ import os
 from collections.abc import Mapping
 from functools import partial
 
-from pyvrrp.kernel.child import SILENT, wait_for
+from pyvrrp.kernel.process.child import SILENT, wait_for
 from pyvrrp.observe.codec import JSON, parse_json
 from pyvrrp.runtime.files import make_directories, write_file
 

@@ -18,8 +18,8 @@ from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.child import in_child, is_silent
-from pyvrrp.kernel.system import return_free_memory
+from pyvrrp.kernel.process.child import in_child, is_silent
+from pyvrrp.kernel.process.system import return_free_memory
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address

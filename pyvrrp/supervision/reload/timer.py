@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final
 
 from pyvrrp.core.notes import Level
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.process.child import in_child
 from pyvrrp.model.globals import Places
 from pyvrrp.runtime.log import Log
 from pyvrrp.supervision.reload.files import FILES_TIMEOUT_SECONDS

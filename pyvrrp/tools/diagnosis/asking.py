@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.core.vrrp.snapshot import TrackerSnapshot
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
-from pyvrrp.kernel.processes import identify
+from pyvrrp.kernel.user_scripts.processes import identify
 from pyvrrp.model.scripts import Command, ScriptRules, VrrpScript
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.sentences import listing

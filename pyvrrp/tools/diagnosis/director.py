@@ -10,7 +10,7 @@ from typing import Final
 from pyvrrp.core.kernel_tables import CONNTRACK
 from pyvrrp.core.vrrp.own_addresses import left_addresses, removal
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.listeners import Process
+from pyvrrp.kernel.sockets.listeners import Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address

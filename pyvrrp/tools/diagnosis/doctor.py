@@ -23,7 +23,7 @@ from pyvrrp.config.lvs.blocks import service_name
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.kernel.netns import namespace_path, visit
-from pyvrrp.kernel.process_namespaces import runs_in_image
+from pyvrrp.kernel.process.process_namespaces import runs_in_image
 from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.observe.control import DAEMON as DAEMON_PART

@@ -17,9 +17,9 @@ from pyvrrp.time_units import Micros
 if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import ReadKey
     from pyvrrp.core.vrrp.receiver import Reason
-    from pyvrrp.kernel.confinement import Confinement
-    from pyvrrp.kernel.ipvs_clients import ClientTable
-    from pyvrrp.kernel.listeners import Listener, Process
+    from pyvrrp.kernel.lvs.ipvs_clients import ClientTable
+    from pyvrrp.kernel.process.confinement import Confinement
+    from pyvrrp.kernel.sockets.listeners import Listener, Process
     from pyvrrp.model.real_server import Forwarding
     from pyvrrp.tools.diagnosis.firewall import Firewall
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.kernel.forwarding import disabled_sysctl
+from pyvrrp.kernel.devices.forwarding import disabled_sysctl
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.site.gateways import GatewayLikelihood, find_gateways, has_uplink
 from pyvrrp.site.master_actions import master_actions

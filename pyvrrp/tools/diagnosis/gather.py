@@ -20,15 +20,16 @@ from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.extensions.dhcp.silence import TABLE_PREFIX
-from pyvrrp.kernel import nftables, selinux
-from pyvrrp.kernel.confinement import read_confinement
-from pyvrrp.kernel.ipvs_clients import read_client_table
-from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, service_of
-from pyvrrp.kernel.obstacles import is_script
-from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
-from pyvrrp.kernel.processlist import process_ids, read_stat
-from pyvrrp.kernel.route_lookups import summarize_routes
-from pyvrrp.kernel.tables import read_tables
+from pyvrrp.kernel.lvs.ipvs_clients import read_client_table
+from pyvrrp.kernel.netfilter import nftables
+from pyvrrp.kernel.netfilter.tables import read_tables
+from pyvrrp.kernel.process import selinux
+from pyvrrp.kernel.process.confinement import read_confinement
+from pyvrrp.kernel.process.process_namespaces import is_in_other_container, sees_only_own_container
+from pyvrrp.kernel.process.processlist import process_ids, read_stat
+from pyvrrp.kernel.routes.route_lookups import summarize_routes
+from pyvrrp.kernel.sockets.listeners import Listener, Process, read_listeners, read_programs, service_of
+from pyvrrp.kernel.user_scripts.obstacles import is_script
 from pyvrrp.observe.control import (
     OVERVIEW,
     ControlError,

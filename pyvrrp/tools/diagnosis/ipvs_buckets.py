@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.ipvs_listing import count_buckets
+from pyvrrp.kernel.lvs.ipvs_listing import count_buckets
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.pool_traffic import count_entries

@@ -19,7 +19,7 @@ from shlex import quote
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import ADMIN_PORTS, Address

@@ -14,7 +14,7 @@ from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, Membership
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.route_lookups import default_gateway
+from pyvrrp.kernel.routes.route_lookups import default_gateway
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance

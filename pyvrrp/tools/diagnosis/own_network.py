@@ -16,8 +16,8 @@ from socket import if_indextoname, if_nametoindex
 from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.config_files import Files
+from pyvrrp.kernel.devices import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attributes
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.net import Address, Interface
@@ -65,7 +65,7 @@ class _Routes(LazyMapping[Address, Route | None]):
     @cached_property
     def _prefixes(self) -> dict[tuple[int, int], set[int]] | None:
         """The destinations of all routes and rules, by IP version and host bits. None if there are too many."""
-        from pyvrrp.kernel.route_lookups import destinations
+        from pyvrrp.kernel.routes.route_lookups import destinations
 
         if (listed := destinations()) is None:
             return None
@@ -148,7 +148,7 @@ def _monitors_ports(kind: str, settings: bytes) -> bool:
 
 
 def _default_gateways(device: Device) -> tuple[Address, ...]:
-    from pyvrrp.kernel.route_lookups import default_gateways_on
+    from pyvrrp.kernel.routes.route_lookups import default_gateways_on
 
     try:
         return default_gateways_on(if_nametoindex(device.name), [address.ip for address in device.addresses])
@@ -162,7 +162,7 @@ def _tunnel_protocol(kind: str, settings: bytes) -> int:
 
 def find_route(address: Address, source: Address | None = None) -> Route | None:
     """The route from this machine to an address; None if there is none."""
-    from pyvrrp.kernel import route_lookups
+    from pyvrrp.kernel.routes import route_lookups
 
     try:
         device, gateway, table = route_lookups.look_up(address, source)
@@ -172,7 +172,7 @@ def find_route(address: Address, source: Address | None = None) -> Route | None:
 
 
 def _route_precedence(source: Address, address: Address) -> tuple[int, int] | None:
-    from pyvrrp.kernel import route_lookups
+    from pyvrrp.kernel.routes import route_lookups
 
     try:
         return route_lookups.precedence(address, source)

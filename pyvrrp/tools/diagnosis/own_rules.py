@@ -13,7 +13,7 @@ from pyvrrp.core.nft import FAMILIES, table_name
 from pyvrrp.core.vrrp.firewall import TABLE, Table, is_writable_name, ruleset
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, KernelError, KernelFault, Severity
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.model.globals import Firewall
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.sentences import listing

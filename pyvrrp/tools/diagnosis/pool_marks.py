@@ -12,7 +12,7 @@ from typing import Final
 from pyroute2 import IPRoute, NetlinkError
 
 from pyvrrp.errors import ConfigProblem, KernelError
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address

@@ -11,8 +11,8 @@ from typing import Final, TypeVar
 
 from pyvrrp.core.lvs.ipvs_table import Dump
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.ipvs_clients import ClientTable, read_client_table
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs_clients import ClientTable, read_client_table
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.net import Address

@@ -9,7 +9,7 @@ from shlex import join, quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.selinux import PROGRAM_TYPE
+from pyvrrp.kernel.process.selinux import PROGRAM_TYPE
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.director import rivals
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS, LostProgram

@@ -12,7 +12,7 @@ from shlex import quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, ProblemClass
-from pyvrrp.kernel.file_access import FileUser
+from pyvrrp.kernel.user_scripts.file_access import FileUser
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 

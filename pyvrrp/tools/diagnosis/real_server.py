@@ -10,7 +10,7 @@ from typing import Final
 
 from pyvrrp.core.vrrp.own_addresses import removal
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address

@@ -9,7 +9,7 @@ from typing import Final
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.facts import SOCKETS, Device, Host, Service

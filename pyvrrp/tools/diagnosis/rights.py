@@ -14,8 +14,8 @@ from pyvrrp.extensions.director_drain.requirements import (
     PRIVILEGED_CONTAINER,
     is_due_to_user_namespace,
 )
-from pyvrrp.kernel.confinement import Confinement
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
+from pyvrrp.kernel.process.confinement import Confinement
 from pyvrrp.observe.summary import balancing_problem
 from pyvrrp.supervision.missing_rights import ACCEPT_RA, MissingRight, missing_rights
 from pyvrrp.tools.diagnosis.case import Case

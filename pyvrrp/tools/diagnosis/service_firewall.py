@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.sentences import listing

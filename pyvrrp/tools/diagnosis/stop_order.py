@@ -17,7 +17,7 @@ from pyvrrp.tools.diagnosis.finding import finding, write_file
 from pyvrrp.tools.diagnosis.local_services import find_services
 
 if TYPE_CHECKING:
-    from pyvrrp.kernel.listeners import Listener
+    from pyvrrp.kernel.sockets.listeners import Listener
 
 _UNIT: Final = "pyvrrp.service"
 _CONDITIONS: Final = (

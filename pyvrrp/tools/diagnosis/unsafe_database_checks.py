@@ -9,7 +9,7 @@ from shlex import quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity, Span
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.model.scripts import VrrpScript
 from pyvrrp.site.programs import REDIS, by_process
 from pyvrrp.tools.database_checks import (

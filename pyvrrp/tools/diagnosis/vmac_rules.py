@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.forwarding import is_guest_bridge, is_vpn_device
+from pyvrrp.kernel.devices.forwarding import is_guest_bridge, is_vpn_device
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.sentences import listing
 from pyvrrp.site.gateways import GatewayLikelihood

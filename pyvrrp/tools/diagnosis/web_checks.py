@@ -21,7 +21,7 @@ from pyvrrp.config.lvs.blocks import service_name
 from pyvrrp.core.lvs.ipvs_table import Table
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.model.checkers import HttpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import VirtualServer

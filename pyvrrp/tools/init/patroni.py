@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs
+from pyvrrp.kernel.sockets.listeners import Listener, Process, read_listeners, read_programs
 from pyvrrp.site.programs import POSTGRES, by_process
 from pyvrrp.tools.database_checks import PATRONI
 

@@ -19,8 +19,8 @@ from shutil import which
 from typing import Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel import processlist
-from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
+from pyvrrp.kernel.process import processlist
+from pyvrrp.kernel.process.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.net import Address
 from pyvrrp.site import programs
 from pyvrrp.site.programs import Kind, Program

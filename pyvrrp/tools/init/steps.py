@@ -10,7 +10,7 @@ from typing import Final
 
 from pyvrrp.core.lvs.failed_servers import GONE
 from pyvrrp.extensions.link.director_link import PORT
-from pyvrrp.kernel.process_namespaces import runs_in_image
+from pyvrrp.kernel.process.process_namespaces import runs_in_image
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Interface
 from pyvrrp.runtime.options import Options as DaemonOptions

@@ -11,7 +11,7 @@ from pathlib import Path
 from shutil import which
 from typing import Final
 
-from pyvrrp.kernel import selinux
+from pyvrrp.kernel.process import selinux
 from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.installation import diversions, drop_ins, report, unit_rename
 from pyvrrp.tools.installation.installed import Action, Installed, Step

@@ -11,7 +11,7 @@ from collections.abc import Container
 from pathlib import Path
 from typing import Final
 
-from pyvrrp.kernel.obstacles import is_script
+from pyvrrp.kernel.user_scripts.obstacles import is_script
 from pyvrrp.program_paths import RENAMED_PROGRAM
 from pyvrrp.tools.installation import drop_ins
 from pyvrrp.tools.installation.system_files import KEEPALIVED_UNIT, leads_to_pyvrrp

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from pyvrrp.kernel import selinux
+from pyvrrp.kernel.process import selinux
 from pyvrrp.program_paths import KEEPALIVED
 from pyvrrp.tools.installation import drop_ins, unit_rename
 from pyvrrp.tools.installation.installed import Action, Installed, Step, file_error

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel import selinux
+from pyvrrp.kernel.process import selinux
 from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.distribution import this_distribution
 

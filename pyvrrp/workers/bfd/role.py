@@ -31,7 +31,7 @@ from pyvrrp.core.bfd.sessions import TTL, Sessions
 from pyvrrp.core.bfd.snapshot import BfdSnapshot
 from pyvrrp.core.notes import Kind, Level, Log, Note
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.bfd_sockets import MULTIHOP, SINGLE_HOP, Receiver, Sender
+from pyvrrp.kernel.sockets.bfd_sockets import MULTIHOP, SINGLE_HOP, Receiver, Sender
 from pyvrrp.kernel.timer import Timer, monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json_chunks, to_json_text

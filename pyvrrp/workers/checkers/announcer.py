@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.lvs.messages import AnnounceAddresses, AnnouncementsApplied
 from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.expiring_addresses import ExpiringAddresses, Renewal
+from pyvrrp.kernel.devices.expiring_addresses import ExpiringAddresses, Renewal
 from pyvrrp.kernel.netns import visit
-from pyvrrp.kernel.routing import LinuxRouting
+from pyvrrp.kernel.routes.routing import LinuxRouting
 from pyvrrp.kernel.saved_settings import ANNOUNCED, SavedSettings
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.timer import monotonic

@@ -11,8 +11,8 @@ from typing import Final
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.forwarding import disabled_sysctl
-from pyvrrp.kernel.route_lookups import find_route
+from pyvrrp.kernel.devices.forwarding import disabled_sysctl
+from pyvrrp.kernel.routes.route_lookups import find_route
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.model.real_server import Forwarding

@@ -16,7 +16,7 @@ from pyvrrp.core.lvs.ipvs_table import AddService, Operation, RemoveService
 from pyvrrp.core.lvs.messages import LeftInIpvs
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.saved_settings import IPVS, SavedSettings, saved_files
 from pyvrrp.model.globals import IpvsTimeouts
 from pyvrrp.runtime.log import log_refused

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from pyvrrp.core.vrrp.messages import InterfaceFacts
-from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.net import Address
 
 _DEBOUNCE_SECONDS: Final = 0.1

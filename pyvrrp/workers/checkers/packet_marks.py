@@ -7,7 +7,7 @@ from typing import Final
 
 from pyvrrp.core.lvs.nftables_marks import MarkTable, ruleset
 from pyvrrp.core.nft import FAMILIES, removal
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.runtime.log import Log
 from pyvrrp.workers.nft_tables import NftTables
 

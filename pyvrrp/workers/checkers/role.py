@@ -53,12 +53,12 @@ from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from pyvrrp.core.lvs.virtual_server import could_balance_twice
 from pyvrrp.core.notes import Level, Log
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.netns import namespace_path, visit
+from pyvrrp.kernel.process.system import raise_open_files
+from pyvrrp.kernel.process.throttle import CpuTimer
 from pyvrrp.kernel.saved_settings import ANNOUNCED, saved_files
 from pyvrrp.kernel.sysctl import LinuxSysctls
-from pyvrrp.kernel.system import raise_open_files
-from pyvrrp.kernel.throttle import CpuTimer
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.checkers import BfdCheck, FileCheck
 from pyvrrp.model.config import Config

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError, reason_of
-from pyvrrp.kernel.answer_listener import MAX_GROUPS, MAX_SENDERS, AnswerListener, Sender
+from pyvrrp.kernel.lvs.answer_listener import MAX_GROUPS, MAX_SENDERS, AnswerListener, Sender
 from pyvrrp.kernel.netns import visit
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint

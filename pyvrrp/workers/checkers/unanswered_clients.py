@@ -19,8 +19,8 @@ from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState
 from pyvrrp.data_classes import mutable
-from pyvrrp.kernel.ipvs_clients import ClientTable, Handshake
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.lvs.ipvs_clients import ClientTable, Handshake
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey

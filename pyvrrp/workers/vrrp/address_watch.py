@@ -14,7 +14,7 @@ from pyvrrp.core.vrrp.own_addresses import DeviceAddress
 from pyvrrp.core.vrrp.own_or_virtual import present_addresses, static_addresses
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.addresses import LinuxAddresses, promoting
+from pyvrrp.kernel.devices.addresses import LinuxAddresses, promoting
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance

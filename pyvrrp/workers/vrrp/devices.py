@@ -31,9 +31,9 @@ from pyvrrp.core.vrrp.vmacs import (
     vmac_settings,
 )
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel.devices.vmacs import LinuxVmacs
 from pyvrrp.kernel.saved_settings import DRAIN, SavedSettings, read_saved
 from pyvrrp.kernel.sysctl import LinuxSysctls
-from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.model.config import Config
 from pyvrrp.model.found_device import FoundDevice
 from pyvrrp.model.vmac import MIN_MTU, DeviceKind, Vmac

@@ -22,7 +22,7 @@ from pyvrrp.core.vrrp.firewall import (
     ruleset,
     same_rules,
 )
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.workers.nft_tables import NftTables

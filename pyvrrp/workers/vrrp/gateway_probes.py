@@ -18,7 +18,7 @@ from pyvrrp.core.vrrp.gateway_tracker import ANSWER_TIME, CALM_INTERVAL, MAX_MAC
 from pyvrrp.core.vrrp.messages import DefaultGatewaysFound, Event, InterfaceFacts, NeighborsProbed
 from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.route_lookups import default_gateways_on
+from pyvrrp.kernel.routes.route_lookups import default_gateways_on
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.model.tracked_gateway import KEYWORD

@@ -14,7 +14,7 @@ from dataclasses import replace
 from pyvrrp.core.lvs.ipvs_settings import SyncRole, plan_sync
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.vrrp import State

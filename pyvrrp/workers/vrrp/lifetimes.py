@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.vrrp.own_addresses import DeviceAddress
 from pyvrrp.core.vrrp.resources import addresses_of
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.addresses import LinuxAddresses
-from pyvrrp.kernel.rtnetlink import FOREVER
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.rtnetlink import FOREVER
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from pyvrrp.core.vrrp.messages import InterfaceFacts
-from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.net import Address
 
 RETRY_SECONDS: Final = 0.005

@@ -18,8 +18,8 @@ from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.kernel.process.system import raise_open_files
 from pyvrrp.kernel.sysctl import conntrack_size
-from pyvrrp.kernel.system import raise_open_files
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import MIN_MTU
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
     from pyvrrp.core.notes import Log
     from pyvrrp.core.vrrp.snapshot import Transition
-    from pyvrrp.kernel.bypass import Bypass
-    from pyvrrp.kernel.packets import LinuxPackets, Received
+    from pyvrrp.kernel.netfilter.bypass import Bypass
+    from pyvrrp.kernel.sockets.packets import LinuxPackets, Received
     from pyvrrp.workers.worker import Worker
 
 
@@ -336,9 +336,9 @@ _NEIGHBOR_POLL: Final = 1500 * MILLISECOND
 
 
 class TablePoll:
-    """Notices a full conntrack table or neighbor table before the master seems to be down. `kernel.bypass` handles it,
-    and is imported only if it may be needed.
+    """Notices a full conntrack table or neighbor table before the master seems to be down.
 
+    `kernel.netfilter.bypass` handles it, and is imported only if it may be needed.
     Packets and timers wake the worker in each advertisement interval anyway. So `due` is reached only if they stop.
     """
 
@@ -396,7 +396,7 @@ class TablePoll:
     def _read_neighbors(self, now: Micros) -> None:
         self._neighbors_at = now + _NEIGHBOR_POLL
         with suppress(OSError):  # see `_load`
-            from pyvrrp.kernel.tables import read_neighbors
+            from pyvrrp.kernel.netfilter.tables import read_neighbors
 
             if any(table is not None and table.is_nearly_full for table in map(read_neighbors, self._peer_versions)):
                 self._load()
@@ -419,7 +419,7 @@ class TablePoll:
         if self._bypass is not None:
             return
         with suppress(OSError):  # without a free file descriptor, the next call tries again
-            from pyvrrp.kernel.bypass import Bypass
+            from pyvrrp.kernel.netfilter.bypass import Bypass
 
             self._bypass = self._packets.add_bypass(partial(Bypass, self._devices, self._known_directors, self._report))
             self._bypass.configure(self._instances)

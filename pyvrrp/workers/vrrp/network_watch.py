@@ -8,8 +8,8 @@ from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final
 
-from pyvrrp.kernel.networks import NetworkChange, NetworkMonitor
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.routes.networks import NetworkChange, NetworkMonitor
 from pyvrrp.model.routing import Route
 from pyvrrp.net import Address, Interface
 

@@ -31,9 +31,9 @@ from pyvrrp.core.vrrp.messages import (
 from pyvrrp.core.vrrp.resources import addresses_of, resources_of, routing_of, static_entries, wanted_resources
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Transition, VrrpSnapshot
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
 from pyvrrp.kernel.netlink import Message
-from pyvrrp.kernel.packets import LinuxPackets
+from pyvrrp.kernel.sockets.packets import LinuxPackets
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -49,7 +49,7 @@ from pyvrrp.workers.vrrp.resource_record import ResourceRecord
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.resources import Resource
-    from pyvrrp.kernel.routing import LinuxRouting
+    from pyvrrp.kernel.routes.routing import LinuxRouting
     from pyvrrp.model.routing import Route, Rule
     from pyvrrp.workers.vrrp.devices import VmacDevices
     from pyvrrp.workers.vrrp.firewall import VrrpFirewall
@@ -163,7 +163,7 @@ class Performer:
         if self.firewall is None:
             if all(instance.accept and not instance.vmacs for instance in config.vrrp_instances):
                 return
-            from pyvrrp.kernel.nftables import LinuxFirewall
+            from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
             from pyvrrp.workers.vrrp.firewall import VrrpFirewall
 
             self.firewall = VrrpFirewall(LinuxFirewall, self._worker)
@@ -403,7 +403,7 @@ class Performer:
     def _get_routing(self) -> LinuxRouting:
         """Open the connection to the kernel. From then on, removals by other programs are noticed."""
         if self._routing is None:
-            from pyvrrp.kernel.routing import LinuxRouting
+            from pyvrrp.kernel.routes.routing import LinuxRouting
 
             self._routing = LinuxRouting()
             self._routing.look_for(_routing_entries(self._config))

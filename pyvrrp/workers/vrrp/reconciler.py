@@ -17,13 +17,13 @@ from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.messages import AddAddresses, Change, RemoveAddresses
 from pyvrrp.core.vrrp.resources import addresses_of, identity, routing_of
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.workers.vrrp.link_reader import RETRY_SECONDS
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.resources import Resource
-    from pyvrrp.kernel.routing import LinuxRouting
+    from pyvrrp.kernel.routes.routing import LinuxRouting
     from pyvrrp.model.routing import Route, Rule
     from pyvrrp.workers.vrrp.lifetimes import Lifetimes
 

@@ -9,7 +9,7 @@ from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.core.vrrp.messages import Action, AddRouting, KernelRefused, NetworkAppeared, RemoveRouting
 from pyvrrp.core.vrrp.resources import actions_to_add, routing_of, text_of
 from pyvrrp.core.vrrp.snapshot import ReloadRepairs
-from pyvrrp.kernel.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.time_units import Micros
@@ -17,7 +17,7 @@ from pyvrrp.workers.vrrp.reconciler import Audit
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.resources import Resource
-    from pyvrrp.kernel.routing import LinuxRouting
+    from pyvrrp.kernel.routes.routing import LinuxRouting
     from pyvrrp.model.routing import Route
     from pyvrrp.workers.vrrp.network_watch import NetworkWatch
     from pyvrrp.workers.worker import Worker

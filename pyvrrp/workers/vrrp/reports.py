@@ -85,7 +85,7 @@ class Reports:
         from pyvrrp.workers.vrrp.ipvs_sync import IpvsSync, sync_daemon_of
 
         if self._sync is None:
-            from pyvrrp.kernel.ipvs import LinuxIpvs
+            from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
             from pyvrrp.kernel.netns import namespace_path
 
             place = namespace_path(ipvs.net_namespace_ipvs if ipvs else None)

@@ -152,7 +152,7 @@ def _remove(entries: list[str]) -> Iterator[str]:
     """Yield the entries that were in the kernel. Routes go before the addresses that they need."""
     others = {entry: _message(entry) for entry in entries}
     if routes := {entry: others.pop(entry) for entry in entries if _is_route(entry)}:
-        from pyvrrp.kernel.routing import LinuxRouting
+        from pyvrrp.kernel.routes.routing import LinuxRouting
 
         with closing(LinuxRouting()) as routing:
             yield from compress(routes, routing.remove_saved(list(routes.values())))
@@ -162,7 +162,7 @@ def _remove(entries: list[str]) -> Iterator[str]:
 
 
 def _is_route(entry: str) -> bool:
-    from pyvrrp.kernel.route_messages import RTM_DELROUTE  # most starts find nothing
+    from pyvrrp.kernel.routes.route_messages import RTM_DELROUTE  # most starts find nothing
 
     return _message(entry)[0] == RTM_DELROUTE
 

@@ -39,9 +39,9 @@ from pyvrrp.core.vrrp.resources import STATIC
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.core.vrrp.timing import earliest
-from pyvrrp.kernel.addresses import LinuxAddresses
-from pyvrrp.kernel.links import LinuxLinks
-from pyvrrp.kernel.packets import LinuxPackets
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.links import LinuxLinks
+from pyvrrp.kernel.sockets.packets import LinuxPackets
 from pyvrrp.kernel.timer import Timer, monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked_pools import PoolResult

@@ -27,7 +27,7 @@ def added_before(previous: VrrpSnapshot | None = None) -> Collection[DeviceAddre
 
     Raises PermissionError without root.
     """
-    from pyvrrp.kernel.addresses import marked_addresses
+    from pyvrrp.kernel.devices.addresses import marked_addresses
     from pyvrrp.kernel.saved_settings import read_saved
     from pyvrrp.workers.vrrp.resource_record import SUFFIX, read_description
 

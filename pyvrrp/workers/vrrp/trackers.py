@@ -16,8 +16,8 @@ from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.core.vrrp.conditions import TRACKER_STATES
 from pyvrrp.core.vrrp.messages import Event, InterfaceChanged, InterfaceFacts, TrackerChanged
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, TrackerSnapshot
-from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS
-from pyvrrp.kernel.link_state import LinkQuery
+from pyvrrp.kernel.devices.link_state import LinkQuery
+from pyvrrp.kernel.process.child import CHILD_TIMEOUT_SECONDS
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import TRACKER_KINDS, LinkBeat, Tracker, TrackerKind
@@ -26,8 +26,8 @@ from pyvrrp.workers.vrrp.replicas import find_replica_checks, mark_replicas
 if TYPE_CHECKING:
     from socket import socket
 
-    from pyvrrp.kernel.processes import Process
-    from pyvrrp.kernel.processlist import ProcessEvents
+    from pyvrrp.kernel.process.processlist import ProcessEvents
+    from pyvrrp.kernel.user_scripts.processes import Process
     from pyvrrp.model.scripts import Command, VrrpScript
     from pyvrrp.model.tracked import TrackFile
     from pyvrrp.trackers.files import TrackedFiles
@@ -281,7 +281,7 @@ class Trackers:
             self._followers[kind].watch(wanted, states)
 
     def _open_process_events(self) -> ProcessEvents:
-        from pyvrrp.kernel.processlist import ProcessEvents
+        from pyvrrp.kernel.process.processlist import ProcessEvents
 
         buffers = self._config.global_defs.buffers
         if buffers is None:

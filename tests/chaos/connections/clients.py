@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from contextlib import ExitStack
 from dataclasses import dataclass
 
-from pyvrrp.kernel import bpf
+from pyvrrp.kernel.sockets import bpf
 from tests.chaos.connections.settings import vip
 from tests.chaos.connections.site import SOURCES, Flow
 from tests.kernel.helpers.traffic_bed import PORT

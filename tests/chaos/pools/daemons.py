@@ -14,7 +14,7 @@ from pkgutil import resolve_name
 from pyroute2 import netns
 
 from pyvrrp.cli import compat
-from pyvrrp.kernel import child
+from pyvrrp.kernel.process import child
 from tests.topology.helpers.net import Host
 
 _MODULES = (

@@ -20,7 +20,8 @@ from pyvrrp.errors import WireError
 from pyvrrp.exporters.snmp import agentx
 from pyvrrp.extensions.dhcp.core import packets as dhcp
 from pyvrrp.extensions.dhcp.core.client import read_grant
-from pyvrrp.kernel import conntrack, netlink
+from pyvrrp.kernel import netlink
+from pyvrrp.kernel.netfilter import conntrack
 from pyvrrp.observe.control import BadRequestError, read_request
 from pyvrrp.supervision.reload.overrides_file import Overrides
 from pyvrrp.tools.replay.recording import Recording, RecordingError

@@ -6,7 +6,7 @@ import socket
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from pyvrrp.kernel.tables import read_neighbors
+from pyvrrp.kernel.netfilter.tables import read_neighbors
 from tests.topology.helpers.net import Host, inside
 
 LIMIT = 64

@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from functools import cache
 from pathlib import Path
 
-from pyvrrp.kernel.rights import forbid_new_privileges
+from pyvrrp.kernel.process.rights import forbid_new_privileges
 
 _ALLOW, _ERRNO = 0x7FFF0000, 0x00050000
 _EQUAL, _MASKED_EQUAL = 4, 7

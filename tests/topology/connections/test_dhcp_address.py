@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.kernel.expiring_addresses import LIFETIME
+from pyvrrp.kernel.devices.expiring_addresses import LIFETIME
 from tests.releases import LAST_RELEASE, ROOT, unpack
 from tests.topology.helpers import daemons
 from tests.topology.helpers.commands import install_program, replace_files

@@ -13,9 +13,9 @@ import pytest
 from pyvrrp.config.gc_pause import pause_gc
 from pyvrrp.config.load import load
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.child import wait_for
-from pyvrrp.kernel.packets import LinuxPackets
-from pyvrrp.kernel.routing import LinuxRouting
+from pyvrrp.kernel.process.child import wait_for
+from pyvrrp.kernel.routes.routing import LinuxRouting
+from pyvrrp.kernel.sockets.packets import LinuxPackets
 from tests.topology.helpers.lab import instance
 from tests.topology.helpers.net import Host, Net, inside
 from tests.unit.config.helpers.files import source

@@ -25,7 +25,7 @@ create_loop = asyncio.BaseEventLoop.__init__
 
 
 def create_watched_loop(loop):
-    from pyvrrp.kernel import garbage, throttle
+    from pyvrrp.kernel.process import garbage, throttle
 
     create_loop(loop)
     garbage._THROTTLE = throttle.Throttle(factor=1, minimum=0.5, maximum=0.5)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.kernel.rights import NUMBERS
+from pyvrrp.kernel.process.rights import NUMBERS
 from tests.topology.helpers.commands import watched_address
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import VIP, Lab, instance

@@ -7,8 +7,8 @@ from socket import AF_INET, AF_INET6, if_nametoindex
 
 import pytest
 
-from pyvrrp.kernel import route_lookups
-from pyvrrp.kernel.route_lookups import destinations, routes_to, summarize_routes
+from pyvrrp.kernel.routes import route_lookups
+from pyvrrp.kernel.routes.route_lookups import destinations, routes_to, summarize_routes
 from pyvrrp.model.routing import MAIN
 from pyvrrp.tools.diagnosis.own_network import read_network
 from tests.topology.helpers.lab import Lab

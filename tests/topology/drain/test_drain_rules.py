@@ -13,7 +13,7 @@ from pyvrrp.core.drain.rules import ForwardingTable, Path, VmacAddress, VmacFilt
 from pyvrrp.extensions.director_drain.clients import read_flows
 from pyvrrp.extensions.director_drain.network import Device, Link, Network
 from pyvrrp.extensions.director_drain.survey import read_offer
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from tests.topology.helpers.echo import PORT, TIMEOUT, Echo, works
 from tests.topology.helpers.lab import VIP, Lab
 from tests.topology.helpers.listeners import Listeners

@@ -10,8 +10,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.kernel import conntrack, tcp_sockets
-from pyvrrp.kernel.route_lookups import Packet, find_entries, has_mark_rules, next_hops
+from pyvrrp.kernel.netfilter import conntrack
+from pyvrrp.kernel.routes.route_lookups import Packet, find_entries, has_mark_rules, next_hops
+from pyvrrp.kernel.sockets import tcp_sockets
 from pyvrrp.wire.connections import Connection, FourTuple
 from tests.topology.helpers.lab import Lab
 from tests.topology.helpers.net import Host, inside

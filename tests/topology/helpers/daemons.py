@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import IO, Any, Self
 
 from pyvrrp.cli.show import add_routes
-from pyvrrp.kernel.child import is_runnable
+from pyvrrp.kernel.process.child import is_runnable
 from pyvrrp.observe.control import NoDaemonError, read_status
 from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.status import Status

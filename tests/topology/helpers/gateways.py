@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from pyvrrp.kernel.conntrack import Conntrack, parse
+from pyvrrp.kernel.netfilter.conntrack import Conntrack, parse
 from pyvrrp.wire.connections import Connection
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import Lab, instance

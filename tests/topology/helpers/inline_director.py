@@ -25,9 +25,9 @@ from pyvrrp.core.vrrp.messages import (
 )
 from pyvrrp.core.vrrp.resources import STATIC
 from pyvrrp.core.vrrp.router import Router
-from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.kernel.config_files import Files
-from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.kernel.saved_settings import SavedSettings, read_saved
 from pyvrrp.model.config import Config
 from pyvrrp.time_units import SECOND

@@ -26,8 +26,8 @@ from typing import Any
 from pyroute2 import IPRoute, netns
 
 from pyvrrp.kernel import saved_settings
-from pyvrrp.kernel.child import is_runnable
-from pyvrrp.kernel.rtnetlink import IFA_F_NODAD
+from pyvrrp.kernel.devices.rtnetlink import IFA_F_NODAD
+from pyvrrp.kernel.process.child import is_runnable
 from tests.waiting import until
 
 SIOCGIFCONF = 0x8912

@@ -16,8 +16,8 @@ from pyvrrp.core.kernel_tables import CONNTRACK, KernelTable
 from pyvrrp.core.vrrp.advertiser import Advertiser
 from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import tables
-from pyvrrp.kernel.packets import LinuxPackets
+from pyvrrp.kernel.netfilter import tables
+from pyvrrp.kernel.sockets.packets import LinuxPackets
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address
 from pyvrrp.time_units import MINUTE

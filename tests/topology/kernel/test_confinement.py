@@ -42,7 +42,7 @@ for path in ("net/ipv4/conf/all/rp_filter", "net/ipv6/conf/eth0/accept_ra", "net
 
 def test_the_rights_of_a_container_are_read(lab: Lab) -> None:
     code = """
-from pyvrrp.kernel.confinement import read_confinement
+from pyvrrp.kernel.process.confinement import read_confinement
 found = read_confinement()
 print(found.has_read_only_sysctls, "CAP_KILL" in found.lacking, "CAP_NET_ADMIN" in found.lacking)
 """

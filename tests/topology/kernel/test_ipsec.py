@@ -9,8 +9,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.kernel import ipsec
 from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.kernel.routes import ipsec
 from tests.topology.helpers.net import Net, inside
 
 pytestmark = pytest.mark.root

@@ -12,7 +12,7 @@ import pytest
 
 from pyvrrp.errors import KernelFault
 from pyvrrp.kernel import netns
-from pyvrrp.kernel.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
 from pyvrrp.model.addresses import Scope, VirtualAddress
 from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until

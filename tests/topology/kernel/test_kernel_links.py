@@ -16,8 +16,8 @@ import pytest
 
 from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.kernel import netlink
-from pyvrrp.kernel.addresses import LinuxAddresses
-from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address
 from tests.topology.helpers.net import Host, Net, inside

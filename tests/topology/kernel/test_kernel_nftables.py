@@ -11,7 +11,7 @@ pytestmark = pytest.mark.root
 
 CHANGES_WITH_SIGNALS = """
 import signal
-from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 
 firewall = LinuxFirewall()
 signal.signal(signal.SIGALRM, lambda *_: None)

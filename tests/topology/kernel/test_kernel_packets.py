@@ -14,10 +14,10 @@ from itertools import count
 import pytest
 
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel import raw_sockets
-from pyvrrp.kernel.bpf import Part
-from pyvrrp.kernel.packets import LinuxPackets
-from pyvrrp.kernel.socket_buffers import set_send_buffer
+from pyvrrp.kernel.sockets import raw_sockets
+from pyvrrp.kernel.sockets.bpf import Part
+from pyvrrp.kernel.sockets.packets import LinuxPackets
+from pyvrrp.kernel.sockets.socket_buffers import set_send_buffer
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, VRRP_GROUP4, VRRP_GROUP6, Address
 from pyvrrp.time_units import Micros

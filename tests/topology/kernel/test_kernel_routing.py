@@ -14,9 +14,9 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.config.expand import expand
 from pyvrrp.errors import KernelFault
-from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.kernel.config_files import Files
-from pyvrrp.kernel.routing import LinuxRouting
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
+from pyvrrp.kernel.routes.routing import LinuxRouting
 from pyvrrp.model.config import Config
 from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
 from tests.topology.helpers.net import Host, Net, inside

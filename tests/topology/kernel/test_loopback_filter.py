@@ -12,7 +12,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from pyvrrp.extensions.connection_copies.ipvs_stream import block_local_users, stop_stream
-from pyvrrp.kernel.loopback_filter import LoopbackFilter
+from pyvrrp.kernel.lvs.loopback_filter import LoopbackFilter
 from pyvrrp.kernel.saved_settings import SYNC, SavedSettings
 from tests.topology.helpers.net import Host, Net, inside
 

@@ -8,8 +8,8 @@ from ipaddress import IPv4Address
 
 import pytest
 
+from pyvrrp.kernel.devices.neighbor import Neighbor
 from pyvrrp.kernel.errors import kernel_error
-from pyvrrp.kernel.neighbor import Neighbor
 from pyvrrp.kernel.netlink import Netlink
 from tests.topology.helpers.lab import Lab
 from tests.topology.helpers.net import inside

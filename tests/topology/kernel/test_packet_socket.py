@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import bpf
-from pyvrrp.kernel.packet_socket import SEND_ONLY, Frame, PacketSocket
+from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.packet_socket import SEND_ONLY, Frame, PacketSocket
 from tests.fakes.packet_socket import FakeNetwork
 from tests.topology.helpers.net import Net, inside
 

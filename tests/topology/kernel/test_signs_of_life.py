@@ -8,7 +8,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from pyvrrp.kernel.neighbor import SignsOfLife
+from pyvrrp.kernel.devices.neighbor import SignsOfLife
 from pyvrrp.time_units import SECOND
 from tests.topology.helpers.net import Net, inside
 from tests.waiting import until

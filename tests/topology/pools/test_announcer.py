@@ -14,7 +14,7 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.core.lvs.messages import AnnounceAddresses
-from pyvrrp.kernel.expiring_addresses import LIFETIME, ExpiringAddresses
+from pyvrrp.kernel.devices.expiring_addresses import LIFETIME, ExpiringAddresses
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import AnnouncedAddress
 from pyvrrp.supervision.processes import announced_addresses

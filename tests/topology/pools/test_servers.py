@@ -17,7 +17,7 @@ import pytest
 
 from pyvrrp.checkers.outcome import CheckFailed, Outcome
 from pyvrrp.checkers.runner import Runner, run_check
-from pyvrrp.kernel.processes import start
+from pyvrrp.kernel.user_scripts.processes import start
 from pyvrrp.model.checkers import (
     Checker,
     CheckTiming,

@@ -16,11 +16,11 @@ from pyvrrp.core.vrrp.messages import (
     InterfaceChanged,
     RemoveRouting,
 )
-from pyvrrp.kernel.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.addresses import LinuxAddresses
+from pyvrrp.kernel.devices.rtnetlink import RTM_DELADDR
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Monitor, attributes
-from pyvrrp.kernel.route_messages import RTM_DELROUTE, RTM_DELRULE
-from pyvrrp.kernel.routing import LinuxRouting
-from pyvrrp.kernel.rtnetlink import RTM_DELADDR
+from pyvrrp.kernel.routes.route_messages import RTM_DELROUTE, RTM_DELRULE
+from pyvrrp.kernel.routes.routing import LinuxRouting
 from pyvrrp.kernel.saved_settings import read_saved
 from pyvrrp.workers.vrrp import resource_record
 from tests.topology.helpers.inline_director import InlineDirector, block, director, host, master

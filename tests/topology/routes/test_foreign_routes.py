@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from pyvrrp.kernel.routing import LinuxRouting
+from pyvrrp.kernel.routes.routing import LinuxRouting
 from tests.topology.helpers.inline_director import InlineDirector, block, director, host, master
 from tests.topology.helpers.sample_routes import NET, NET6, OTHER, OTHER6, SRC, VIA, VIA6, routes
 from tests.waiting import eventually

@@ -10,7 +10,7 @@ from itertools import pairwise
 
 import pytest
 
-from pyvrrp.kernel.packet_socket import ALL_PROTOCOLS
+from pyvrrp.kernel.sockets.packet_socket import ALL_PROTOCOLS
 from pyvrrp.wire import neighbors
 from tests.topology.helpers.commands import events, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS, crash, pyvrrp, show

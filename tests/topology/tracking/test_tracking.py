@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.kernel.link_state import LinkQuery, Method
+from pyvrrp.kernel.devices.link_state import LinkQuery, Method
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import Lab, instance
 from tests.topology.helpers.net import inside

@@ -11,7 +11,7 @@ import pytest
 from pyvrrp.checkers import misc
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome, Passed
 from pyvrrp.checkers.runner import Runner
-from pyvrrp.kernel import processes
+from pyvrrp.kernel.user_scripts import processes
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command
 from pyvrrp.time_units import MILLISECOND, SECOND

@@ -16,7 +16,7 @@ from pyvrrp.core.lvs.ipvs_table import Destination, DestinationState, Dump, Serv
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.errors import Severity
 from pyvrrp.extensions.director_drain import clients
-from pyvrrp.kernel import ipvs_clients
+from pyvrrp.kernel.lvs import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding

@@ -21,7 +21,7 @@ from pyvrrp.extensions.cloud.hetzner import Hetzner
 from pyvrrp.extensions.cloud.provider import CloudError
 from pyvrrp.extensions.peers import pair
 from pyvrrp.extensions.peers.this_director import ThisDirector
-from pyvrrp.kernel import child
+from pyvrrp.kernel.process import child
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.known_directors import FILE, KnownDirector, read_known_directors
 from pyvrrp.observe.timeline import read_timeline

@@ -22,18 +22,18 @@ order_frame(Start(options, None, config, None))
 """
 WORKER = "from pyvrrp.workers.worker import load; load('{}')"
 LIMITS = {
-    "supervisor": (SUPERVISOR, 192, 166),
-    "vrrp": (WORKER.format("vrrp"), 121, 152),
-    "checkers": (WORKER.format("checkers"), 104, 154),
-    "bfd": (WORKER.format("bfd"), 67, 153),
-    "starter": ("import pyvrrp.kernel.starter", 6, 36),
-    "connections": ("import pyvrrp.extensions.keep_connections.program", 117, 159),
-    "neighborhood": ("import pyvrrp.extensions.split_brain.neighborhood", 40, 85),
-    "cloud": ("import pyvrrp.extensions.cloud.program", 102, 161),
-    "units": ("import pyvrrp.extensions.run_unit.program", 65, 194),
-    "snmp": ("import pyvrrp.exporters.snmp.agent", 89, 151),
-    "web": ("import pyvrrp.exporters.web.program", 93, 158),
-    "mail": ("import pyvrrp.notify.smtp", 20, 188),
+    "supervisor": (SUPERVISOR, 195, 166),
+    "vrrp": (WORKER.format("vrrp"), 124, 152),
+    "checkers": (WORKER.format("checkers"), 108, 154),
+    "bfd": (WORKER.format("bfd"), 69, 153),
+    "starter": ("import pyvrrp.kernel.user_scripts.starter", 7, 36),
+    "connections": ("import pyvrrp.extensions.keep_connections.program", 123, 159),
+    "neighborhood": ("import pyvrrp.extensions.split_brain.neighborhood", 44, 85),
+    "cloud": ("import pyvrrp.extensions.cloud.program", 103, 161),
+    "units": ("import pyvrrp.extensions.run_unit.program", 66, 194),
+    "snmp": ("import pyvrrp.exporters.snmp.agent", 93, 151),
+    "web": ("import pyvrrp.exporters.web.program", 94, 158),
+    "mail": ("import pyvrrp.notify.smtp", 21, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
 
@@ -83,13 +83,13 @@ def test_a_reload_that_adds_track_gateway_needs_no_module_from_the_disk(tmp_path
 def test_the_first_status_needs_no_module_from_the_disk(tmp_path) -> None:
     """The supervisor imports it late. It has our modules in memory, but must not wait for those of Python."""
     code = f"{SUPERVISOR}\nbefore = set(sys.modules)\nimport pyvrrp.observe.status, pyvrrp.site.disabled_ipv6"
-    code += ", pyvrrp.kernel.tables, pyvrrp.kernel.silent_neighbors"
+    code += ", pyvrrp.kernel.netfilter.tables, pyvrrp.kernel.devices.silent_neighbors"
     assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()
 
 
 @pytest.mark.slow
 def test_a_full_table_needs_no_module_from_the_disk(tmp_path) -> None:
-    late = "import pyvrrp.kernel.bypass, pyvrrp.kernel.blocked_scripts, pyvrrp.kernel.tcp_sockets"
-    late += ", pyvrrp.kernel.silent_neighbors"
+    late = "import pyvrrp.kernel.netfilter.bypass, pyvrrp.kernel.user_scripts.blocked_scripts"
+    late += ", pyvrrp.kernel.sockets.tcp_sockets, pyvrrp.kernel.devices.silent_neighbors"
     code = f"{WORKER.format('vrrp')}\nbefore = set(sys.modules)\n{late}"
     assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()

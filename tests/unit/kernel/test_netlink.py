@@ -13,6 +13,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel.devices.rtnetlink import (
+    IFA_LOCAL,
+    IFADDRMSG,
+    IFF_LOOPBACK,
+    IFINFOMSG,
+    RTM_GETLINK,
+    RTM_NEWADDR,
+    dump_addresses,
+    dump_links,
+    parse_link,
+)
 from pyvrrp.kernel.netlink import (
     HEADER,
     NETLINK_ROUTE,
@@ -24,17 +35,6 @@ from pyvrrp.kernel.netlink import (
     attribute,
     attributes,
     receive_buffers,
-)
-from pyvrrp.kernel.rtnetlink import (
-    IFA_LOCAL,
-    IFADDRMSG,
-    IFF_LOOPBACK,
-    IFINFOMSG,
-    RTM_GETLINK,
-    RTM_NEWADDR,
-    dump_addresses,
-    dump_links,
-    parse_link,
 )
 
 NO_DEVICE = 2_000_000_000

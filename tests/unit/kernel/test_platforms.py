@@ -13,9 +13,9 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.kernel import libc
-from pyvrrp.kernel.process_settings import ProcessSettings, apply, raise_priority
-from pyvrrp.kernel.system import unsupported_platform
-from pyvrrp.kernel.timestamps import read_timestamp
+from pyvrrp.kernel.process.process_settings import ProcessSettings, apply, raise_priority
+from pyvrrp.kernel.process.system import unsupported_platform
+from pyvrrp.kernel.sockets.timestamps import read_timestamp
 
 
 def pretend(monkeypatch: pytest.MonkeyPatch, machine: str, release: str = "6.1.0") -> None:

@@ -11,7 +11,7 @@ import pytest
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.connection_copies import ipvs_stream
 from pyvrrp.kernel import sysctl
-from pyvrrp.kernel.ipvs_connections import ConnectionTable
+from pyvrrp.kernel.lvs.ipvs_connections import ConnectionTable
 
 
 @pytest.fixture(params=[errno.EACCES, errno.EIO], autouse=True)

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.kernel.route_lookups import Gateway
+from pyvrrp.kernel.routes.route_lookups import Gateway
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.reachability import claims
 from pyvrrp.reachability.answers import Vip

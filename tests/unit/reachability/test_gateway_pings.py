@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.kernel.packet_socket import Frame
+from pyvrrp.kernel.sockets.packet_socket import Frame
 from pyvrrp.net import Address
 from pyvrrp.reachability import gateway_pings
 from pyvrrp.reachability.answers import Vip

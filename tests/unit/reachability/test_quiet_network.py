@@ -13,7 +13,7 @@ from scapy.layers.l2 import ARP, Ether
 from scapy.layers.vrrp import VRRP, VRRPv3
 
 from pyvrrp.extensions.split_brain import conflicts, neighborhood
-from pyvrrp.kernel import capture
+from pyvrrp.kernel.sockets import capture
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.reachability import pacing, places, quiet_network

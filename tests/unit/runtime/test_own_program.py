@@ -43,7 +43,7 @@ assert "-m" not in program
 program.insert(1, "-Ximporttime")
 imports = subprocess.run(program, check=True, pass_fds=own_program.descriptors(), capture_output=True).stderr
 assert b"pyvrrp.kernel" in imports and b"released" not in imports, "it is only for other programs"
-from pyvrrp.kernel.child import wait_for
+from pyvrrp.kernel.process.child import wait_for
 assert wait_for(lambda: __import__("pyvrrp.time_units").time_units.SECOND, 60) == 1000000, "a child process has no copy"
 from pyvrrp.wire import neighbors
 import pyvrrp.record.object_json

@@ -16,7 +16,7 @@ import pytest
 
 from pyvrrp.extensions.local_services import port_survey as failover_ports
 from pyvrrp.extensions.peers import port_watch
-from pyvrrp.kernel.listeners import Sockets
+from pyvrrp.kernel.sockets.listeners import Sockets
 from pyvrrp.model.config import Config
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.runtime import unprivileged

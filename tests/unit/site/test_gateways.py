@@ -7,8 +7,8 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.config import load
-from pyvrrp.kernel.forwarding import is_guest_bridge, is_vpn_device
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.devices.forwarding import is_guest_bridge, is_vpn_device
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.site.gateways import GatewayLikelihood, find_gateways
 from tests.topology.helpers.lab import VIP, instance, sync_group
 from tests.unit.config.helpers.files import source

@@ -11,7 +11,7 @@ import pytest
 
 from pyvrrp.extensions.peers.other_directors import read_served_ports
 from pyvrrp.extensions.peers.this_director import describe_ports
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.observe.others import closed_port_failures, describe_failures
 from pyvrrp.site.port_comparison import Comparison, LocalFacts, served_ports
 from tests.linear import Life, assert_linear

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.kernel.listeners import Listener, read_sockets
+from pyvrrp.kernel.sockets.listeners import Listener, read_sockets
 from pyvrrp.site.ports import find_ports, guess_ports
 from tests.unit.observe.helpers.listeners import VIP, configuration, listener, program
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pyvrrp.kernel.processes import Process, spawn
+from pyvrrp.kernel.user_scripts.processes import Process, spawn
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.trackers.scripts import ScriptTracker

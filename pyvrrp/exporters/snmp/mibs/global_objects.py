@@ -8,7 +8,7 @@ from typing import Final
 
 from pyvrrp.exporters.snmp.mibs.mib import Column, Table, address_type, gauge, integer, scalars, switch, text
 from pyvrrp.exporters.snmp.mibs.source import KEEPALIVED, Source, per_entry
-from pyvrrp.kernel.users import default_sender
+from pyvrrp.kernel.user_scripts.users import default_sender
 from pyvrrp.model.config import FlushOnStop
 from pyvrrp.model.globals import Mail, VrrpGlobals
 from pyvrrp.net import Address

@@ -40,7 +40,7 @@ from pyvrrp.extensions.real_servers.shared_drains.formats import (
     write_messages,
 )
 from pyvrrp.extensions.real_servers.shared_drains.queries import Queries
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.server_report import Confirmation

@@ -20,7 +20,7 @@ from pyvrrp.extensions.peers.this_director import pack, unpack
 from pyvrrp.extensions.real_servers.drains import SilentMasterError
 from pyvrrp.extensions.real_servers.pools import read_health, why_last
 from pyvrrp.extensions.real_servers.report import SILENT_WORKER, LocalServer
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.server_report import Reading, ServerReport

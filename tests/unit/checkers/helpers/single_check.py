@@ -10,8 +10,8 @@ from dataclasses import replace
 
 from pyvrrp.checkers import runner
 from pyvrrp.checkers.outcome import Passed
-from pyvrrp.kernel import processes
-from pyvrrp.kernel.processes import Process
+from pyvrrp.kernel.user_scripts import processes
+from pyvrrp.kernel.user_scripts.processes import Process
 from pyvrrp.model.checkers import Checker, HttpCheck
 from pyvrrp.model.scripts import Command
 

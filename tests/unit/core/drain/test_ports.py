@@ -13,8 +13,8 @@ from pyvrrp.core.drain.ports import balanced_ports, local_ports, required_ports
 from pyvrrp.core.drain.routes import MasterRouting, RouteEntry
 from pyvrrp.extensions.director_drain import clients, survey
 from pyvrrp.extensions.director_drain.survey import check_instances, drained_addresses
-from pyvrrp.kernel.conntrack import Conntrack
-from pyvrrp.kernel.listeners import Listener, Sockets
+from pyvrrp.kernel.netfilter.conntrack import Conntrack
+from pyvrrp.kernel.sockets.listeners import Listener, Sockets
 from pyvrrp.model.config import Config
 from pyvrrp.observe.control import BadRequestError
 from tests.unit.kernel.helpers.connection_table import fake_connections

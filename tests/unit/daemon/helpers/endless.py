@@ -22,7 +22,7 @@ CLONE_NEWNET = 0x40000000
 def advertisements() -> str:
     """Advertisements of the maximum size arrive faster than they are read."""
     from pyvrrp.errors import WireError
-    from pyvrrp.kernel.packets import LinuxPackets
+    from pyvrrp.kernel.sockets.packets import LinuxPackets
     from pyvrrp.net import IPPROTO_VRRP
     from pyvrrp.wire import vrrp
 
@@ -53,7 +53,7 @@ def advertisements() -> str:
 def netlink() -> str:
     """A list of addresses has no end."""
     from pyvrrp.errors import KernelError
-    from pyvrrp.kernel import rtnetlink
+    from pyvrrp.kernel.devices import rtnetlink
     from pyvrrp.kernel.netlink import HEADER, NETLINK_ROUTE, Netlink
 
     kernel = Netlink(NETLINK_ROUTE)

@@ -11,7 +11,7 @@ import pytest
 
 from pyvrrp.extensions.connection_copies import master
 from pyvrrp.extensions.connection_copies.moving import OwnAddresses
-from pyvrrp.kernel import conntrack
+from pyvrrp.kernel.netfilter import conntrack
 from pyvrrp.wire.connections import Connection, FourTuple, decode
 from tests.unit.kernel.helpers.samples import ESTABLISHED, STATUS, TIMEOUT
 

@@ -10,7 +10,7 @@ import pytest
 
 from pyvrrp.extensions.connection_copies import master
 from pyvrrp.extensions.connection_copies.moving import OwnAddresses
-from pyvrrp.kernel.conntrack import parse
+from pyvrrp.kernel.netfilter.conntrack import parse
 from tests.unit.kernel.helpers.samples import ESTABLISHED, STATUS, TIMEOUT, WAYS
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.core.vrrp.messages import DhcpClientChanged
 from pyvrrp.extensions.dhcp.watchdog import Watchdog
-from pyvrrp.kernel.expiring_addresses import LIFETIME
+from pyvrrp.kernel.devices.expiring_addresses import LIFETIME
 from pyvrrp.model.vrrp import State
 from tests.conformance.helpers.play import master, us
 

@@ -11,7 +11,7 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.extensions.director_drain import deprecation
 from pyvrrp.extensions.director_drain.network import Link, Network
-from pyvrrp.kernel.rtnetlink import IFA_F_DADFAILED, IFA_F_TENTATIVE, AddressMessage
+from pyvrrp.kernel.devices.rtnetlink import IFA_F_DADFAILED, IFA_F_TENTATIVE, AddressMessage
 from pyvrrp.net import Address
 from pyvrrp.supervision.reload.running_config import _with_deprecated
 from tests.unit.config.helpers.files import source

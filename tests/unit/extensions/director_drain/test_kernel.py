@@ -19,10 +19,11 @@ from pyvrrp.core.drain.ports import Flow
 from pyvrrp.core.drain.rules import VmacAddress, sample_table
 from pyvrrp.extensions.director_drain import clients, replies
 from pyvrrp.extensions.director_drain.network import Device, Link, Network
-from pyvrrp.kernel import conntrack, tcp_sockets
-from pyvrrp.kernel import drain_changes as changes
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.netfilter import conntrack
+from pyvrrp.kernel.routes import drain_changes as changes
 from pyvrrp.kernel.saved_settings import SavedSettings
+from pyvrrp.kernel.sockets import tcp_sockets
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.wire.connections import Connection, FourTuple
 from tests.unit.kernel.helpers.connection_table import fake_connections
 

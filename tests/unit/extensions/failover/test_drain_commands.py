@@ -13,7 +13,7 @@ from pyvrrp.core.drain.messages import Result, Role
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.extensions.failover.drain_command import check_way_back, find_obstacle
 from pyvrrp.extensions.real_servers import drain_command
-from pyvrrp.kernel import nftables
+from pyvrrp.kernel.netfilter import nftables
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.restart_obstacle import restart_obstacle
 from pyvrrp.observe.status import DrainSnapshot

@@ -20,7 +20,7 @@ from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
 from pyvrrp.extensions.failover import forwarding
 from pyvrrp.extensions.failover_test import testing
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict
 from pyvrrp.observe.others import OtherDirector, OtherUnit, UnitPhase

@@ -33,8 +33,8 @@ from pyvrrp.extensions.link.helper_settings import HelperSettings, Keys, make_se
 from pyvrrp.extensions.link.link_sockets import connect, listen
 from pyvrrp.extensions.link.messages import Messages
 from pyvrrp.extensions.link.supervisor_reports import HEARD
-from pyvrrp.kernel.conntrack import parse
 from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.kernel.netfilter.conntrack import parse
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.status import ConnectionsSnapshot
 from pyvrrp.runtime.messages import NoteCopies

@@ -22,8 +22,8 @@ from pyvrrp.extensions.peers import gateway_watch
 from pyvrrp.extensions.peers.other_directors import OtherDirectors
 from pyvrrp.extensions.peers.this_director import ThisDirector
 from pyvrrp.extensions.run_unit import UnitsProcess
-from pyvrrp.kernel.listeners import Listener
-from pyvrrp.kernel.throttle import Throttle
+from pyvrrp.kernel.process.throttle import Throttle
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.observe.others import MissingForwarding, Outlook, Takeover, UnitPhase, predict_takeovers
 from pyvrrp.observe.status import UnitSnapshot
 from pyvrrp.observe.summary import summarize

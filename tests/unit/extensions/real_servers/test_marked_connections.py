@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.extensions.real_servers.marked_connections import count_rows
-from pyvrrp.kernel.ipvs_listing import Listing
+from pyvrrp.kernel.lvs.ipvs_listing import Listing
 from tests.unit.config.helpers.files import loaded
 
 

@@ -17,7 +17,7 @@ from pyvrrp.extensions.link.helper_settings import PoolSettings
 from pyvrrp.extensions.resets import pool_runner
 from pyvrrp.extensions.resets.core.pools import Server, Service
 from pyvrrp.extensions.resets.settings import pool_settings
-from pyvrrp.kernel.tables import TABLE_IS_FULL
+from pyvrrp.kernel.netfilter.tables import TABLE_IS_FULL
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import FourTuple

@@ -19,8 +19,8 @@ from pyvrrp.extensions.resets.core.connection_list import RECORDS
 from pyvrrp.extensions.resets.core.messages import Report, decode_parts, encode_part
 from pyvrrp.extensions.resets.core.situation import Situation
 from pyvrrp.extensions.resets.settings import SettingsMaker
-from pyvrrp.kernel import tcp_sockets
-from pyvrrp.kernel.tables import TABLE_IS_FULL
+from pyvrrp.kernel.netfilter.tables import TABLE_IS_FULL
+from pyvrrp.kernel.sockets import tcp_sockets
 from pyvrrp.model.config import Config
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire.connections import FourTuple

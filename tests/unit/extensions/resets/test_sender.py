@@ -11,7 +11,7 @@ import pytest
 from pyvrrp.core.kernel_tables import CONNTRACK, KernelTable
 from pyvrrp.extensions.resets import sender
 from pyvrrp.extensions.resets.core.schedule import Tickle
-from pyvrrp.kernel import conntrack, tables
+from pyvrrp.kernel.netfilter import conntrack, tables
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire.connections import FourTuple
 

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.kernel import ipvs_listing
+from pyvrrp.kernel.lvs import ipvs_listing
 
 
 def fake_connections(monkeypatch: pytest.MonkeyPatch, rows: Iterable[Sequence[str]] = ()) -> Mock:

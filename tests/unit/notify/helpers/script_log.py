@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from pyvrrp.kernel.processes import start
+from pyvrrp.kernel.user_scripts.processes import start
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify.scripts import Notifier
 from tests.fakes.log import LogLines

@@ -6,7 +6,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from pyvrrp.config import load
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.config import Config
 from tests.unit.config.helpers.files import source
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ipaddress import ip_address
 
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 
 
 def listener(text: str) -> Listener:

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.kernel.system import SpareDescriptors
+from pyvrrp.kernel.process.system import SpareDescriptors
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.globals import Fifos
 from pyvrrp.model.lvs import VirtualServer

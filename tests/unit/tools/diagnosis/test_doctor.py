@@ -20,7 +20,7 @@ from pyvrrp.config import load
 from pyvrrp.config.interfaces import absent_interfaces
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.observe.control import NotAllowedError

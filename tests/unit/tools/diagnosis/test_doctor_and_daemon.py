@@ -8,7 +8,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.site.port_comparison import Comparison, LocalFacts, served_ports
 from pyvrrp.site.ports import find_ports
 from pyvrrp.tools.diagnosis.case import Case, Programs

@@ -9,7 +9,7 @@ from ipaddress import ip_address, ip_interface
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.observe.others import Successor
 from pyvrrp.reachability.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.tools.diagnosis import asking

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel import capture
+from pyvrrp.kernel.sockets import capture
 from pyvrrp.reachability import neighborhood, pacing
 from pyvrrp.tools.diagnosis import doctor, network
 from pyvrrp.tools.diagnosis.asking import Seen

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Process
+from pyvrrp.kernel.sockets.listeners import Process
 from pyvrrp.tools.diagnosis.facts import LostProgram
 from pyvrrp.tools.diagnosis.gather import _first_comments
 from pyvrrp.tools.diagnosis.programs import automation, others, service

@@ -12,7 +12,7 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import TrackerSnapshot
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.scripts import Command
 from pyvrrp.observe.verdicts import Sentence
 from pyvrrp.tools.database_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, REDIS, VALKEY, DatabaseCheck, Result

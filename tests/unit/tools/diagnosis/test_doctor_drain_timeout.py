@@ -7,7 +7,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.tools.diagnosis.drain_timeout import impossible_drains
 from pyvrrp.tools.diagnosis.facts import Host, UnitOrder
 from pyvrrp.tools.diagnosis.stop_order import stop_order

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Process
+from pyvrrp.kernel.sockets.listeners import Process
 from pyvrrp.tools.diagnosis import doctor, gather, programs
 from pyvrrp.tools.diagnosis.case import Programs
 from tests.unit.tools.diagnosis.helpers.examined import case_of, examine

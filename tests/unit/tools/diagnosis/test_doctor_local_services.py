@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Listener, Process, read_listeners
+from pyvrrp.kernel.sockets.listeners import Listener, Process, read_listeners
 from pyvrrp.tools.diagnosis.doctor import render
 from pyvrrp.tools.diagnosis.facts import Route, SavedSysctl
 from pyvrrp.tools.diagnosis.firewall import Firewall

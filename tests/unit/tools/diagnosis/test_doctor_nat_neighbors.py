@@ -6,7 +6,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from pyvrrp.kernel.ipvs_clients import spell
+from pyvrrp.kernel.lvs.ipvs_clients import spell
 from pyvrrp.tools.diagnosis.pool_nat import clients_beside_servers
 from tests.unit.kernel.helpers.connection_table import fake_connections
 from tests.unit.tools.diagnosis.helpers.pool_directors import DR, NAT, director, in_version, names

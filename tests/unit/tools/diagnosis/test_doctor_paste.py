@@ -16,7 +16,7 @@ import pytest
 
 import pyvrrp
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.observe.others import Successor
 from pyvrrp.tools.diagnosis.doctor import MACHINE, render
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose

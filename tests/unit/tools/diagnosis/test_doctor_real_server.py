@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.model.config import Config
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.doctor import parse_service

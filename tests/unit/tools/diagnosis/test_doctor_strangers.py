@@ -8,8 +8,8 @@ from ipaddress import ip_address, ip_interface
 
 import pytest
 
-from pyvrrp.kernel import capture
-from pyvrrp.kernel.packet_socket import Frame
+from pyvrrp.kernel.sockets import capture
+from pyvrrp.kernel.sockets.packet_socket import Frame
 from pyvrrp.tools.diagnosis import network
 from pyvrrp.tools.diagnosis.facts import Heard, Sender
 from pyvrrp.wire import neighbors

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.observe.others import MissingForwarding
 from pyvrrp.tools.diagnosis.facts import Device
 from pyvrrp.tools.diagnosis.forwarding import gateway_forwarding

@@ -8,8 +8,8 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.confinement import Confinement
-from pyvrrp.kernel.rights import NUMBERS
+from pyvrrp.kernel.process.confinement import Confinement
+from pyvrrp.kernel.process.rights import NUMBERS
 from pyvrrp.kernel.sysctl import LinuxSysctls, has_read_only_sysctls
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.supervision import configuration
@@ -110,7 +110,7 @@ def test_a_container_with_all_rights_logs_that_it_sees_no_process(
     command: str, is_named: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("pyvrrp.supervision.missing_rights.read_confinement", Confinement)
-    monkeypatch.setattr("pyvrrp.kernel.process_namespaces.sees_only_own_container", lambda: True)
+    monkeypatch.setattr("pyvrrp.kernel.process.process_namespaces.sees_only_own_container", lambda: True)
     script = VrrpScript(name="web", script=Command(tuple(command.split())))
     lines = configuration.missing_right_lines(replace(case_of(file()).config, vrrp_scripts=(script,)))
     assert any("--pid host" in text for _, text in lines) == is_named

@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Process
+from pyvrrp.kernel.sockets.listeners import Process
 from pyvrrp.tools.diagnosis import answers, asking, doctor, openings, pool_nat
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import Process
+from pyvrrp.kernel.sockets.listeners import Process
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.load_balancing import connection_sync

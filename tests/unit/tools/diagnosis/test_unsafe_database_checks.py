@@ -12,7 +12,7 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern
-from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.tools.database_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, REDIS, VALKEY, DatabaseCheck
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.check import examine

@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.config import load
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.doctor import MACHINE
 from pyvrrp.tools.diagnosis.examinations import Examination, diagnose

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.config import load
-from pyvrrp.kernel.listeners import Process
+from pyvrrp.kernel.sockets.listeners import Process
 from pyvrrp.model.config import Config
 from pyvrrp.tools.database_checks import (
     MARIADB,

@@ -12,7 +12,7 @@ import pytest
 from pyvrrp.core.vrrp.messages import Action, Event, InterfaceFacts, RemoveAddresses
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.kernel import sysctl
-from pyvrrp.kernel.addresses import promoting
+from pyvrrp.kernel.devices.addresses import promoting
 from pyvrrp.record import vrrp
 from pyvrrp.record.object_json import from_graph, to_graph
 from pyvrrp.tools.replay.descriptions import vrrp_event

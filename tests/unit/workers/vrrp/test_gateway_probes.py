@@ -12,7 +12,7 @@ from scapy.layers.l2 import Ether
 from pyvrrp.core.vrrp.gateway_tracker import MAX_MACS
 from pyvrrp.core.vrrp.messages import InterfaceFacts, NeighborsProbed
 from pyvrrp.core.vrrp.router import Router
-from pyvrrp.kernel.route_lookups import default_gateways_on
+from pyvrrp.kernel.routes.route_lookups import default_gateways_on
 from pyvrrp.reachability import holders
 from pyvrrp.wire import neighbors
 from pyvrrp.workers.vrrp import gateway_probes

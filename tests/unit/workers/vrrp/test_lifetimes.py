@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
-from pyvrrp.kernel.rtnetlink import FOREVER
+from pyvrrp.kernel.devices.rtnetlink import FOREVER
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State, SyncGroup

@@ -10,8 +10,8 @@ from ipaddress import ip_address, ip_interface
 
 import pytest
 
-from pyvrrp.kernel.networks import NetworkChange
-from pyvrrp.kernel.throttle import Throttle
+from pyvrrp.kernel.process.throttle import Throttle
+from pyvrrp.kernel.routes.networks import NetworkChange
 from pyvrrp.model.routing import Route
 from pyvrrp.net import Address
 from pyvrrp.workers.vrrp import network_watch

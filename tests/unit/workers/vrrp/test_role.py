@@ -21,7 +21,7 @@ import pytest_asyncio
 
 from pyvrrp.core.lvs.ipvs_settings import SyncRole
 from pyvrrp.core.notes import Kind
-from pyvrrp.kernel.link_state import Method
+from pyvrrp.kernel.devices.link_state import Method
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.globals import IpvsGlobals, SyncDaemon
@@ -345,7 +345,9 @@ async def test_a_renamed_master_still_becomes_backup(pair: tuple[Hosted, Hosted]
 
 async def test_no_accept_in_a_reload_applies_to_present_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
     commands: list[str] = []
-    monkeypatch.setattr("pyvrrp.kernel.nftables.LinuxFirewall", lambda: SimpleNamespace(apply=commands.append))
+    monkeypatch.setattr(
+        "pyvrrp.kernel.netfilter.nftables.LinuxFirewall", lambda: SimpleNamespace(apply=commands.append)
+    )
     monkeypatch.setattr("pyvrrp.workers.vrrp.firewall.VrrpFirewall.watch", lambda _: None)
     alone = Hosted(Segment(), 1, FAST)
     alone.start()
@@ -358,7 +360,7 @@ async def test_no_accept_in_a_reload_applies_to_present_addresses(monkeypatch: p
 
 async def test_the_ipvs_synchronization_follows_the_instance_of_a_reload(monkeypatch: pytest.MonkeyPatch) -> None:
     ipvs = FakeIpvs()
-    monkeypatch.setattr("pyvrrp.kernel.ipvs.LinuxIpvs", lambda _place, patience=0: ipvs)
+    monkeypatch.setattr("pyvrrp.kernel.lvs.ipvs.LinuxIpvs", lambda _place, patience=0: ipvs)
     alone = Hosted(Segment(), 1, FAST)
     alone.start()
     await eventually(lambda: alone.holds)

@@ -11,7 +11,7 @@ import pytest
 
 from pyvrrp.extensions.connection_copies import ipvs_polls
 from pyvrrp.extensions.connection_copies.ipvs_tracker import IpvsTracker
-from pyvrrp.kernel.ipvs_connections import Counters
+from pyvrrp.kernel.lvs.ipvs_connections import Counters
 from pyvrrp.wire import ipvs_connections as ipvs
 
 PAGE_ROWS = 50

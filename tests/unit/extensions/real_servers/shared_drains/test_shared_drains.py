@@ -25,7 +25,7 @@ from pyvrrp.extensions.real_servers.shared_drains import exchange, queries
 from pyvrrp.extensions.real_servers.shared_drains.confirmations import Receipts
 from pyvrrp.extensions.real_servers.shared_drains.formats import OrderList, read_message, write_messages
 from pyvrrp.extensions.services import Services
-from pyvrrp.kernel.throttle import Throttle
+from pyvrrp.kernel.process.throttle import Throttle
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.runtime.options import Options

@@ -29,7 +29,7 @@ from weakref import WeakSet
 from pyvrrp.core.notes import Level, Note
 from pyvrrp.core.vrrp.snapshot import AddressSnapshot, Cause, InstanceSnapshot, Stats, VrrpSnapshot
 from pyvrrp.extensions.run_unit import UnitsProcess
-from pyvrrp.kernel.system import SpareDescriptors
+from pyvrrp.kernel.process.system import SpareDescriptors
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.globals import Scheduling
 from pyvrrp.model.vrrp import InstanceOptions

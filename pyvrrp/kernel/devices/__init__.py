@@ -1,0 +1,1 @@
+"""Network devices with their addresses, sysctls and neighbors."""

@@ -1,0 +1,1 @@
+"""IPVS: its table, its connections, and the answers to its clients."""

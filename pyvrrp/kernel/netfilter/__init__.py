@@ -1,0 +1,1 @@
+"""nftables and conntrack. How full the conntrack and neighbor tables are, and advertisements despite that."""
