@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Any
 from pyvrrp.kernel.sockets.listeners import Listener, read_listeners, read_programs
 from pyvrrp.observe.control import HEALTH, POOL_HEALTH, VERSION, sockets
 from pyvrrp.tools.diagnosis.facts import Device
-from pyvrrp.tools.diagnosis.firewall import Firewall
-from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
-from pyvrrp.tools.diagnosis.nft_rules import read_nft
-from pyvrrp.tools.diagnosis.own_network import read_network
+from pyvrrp.tools.diagnosis.firewalls.firewall import Firewall
+from pyvrrp.tools.diagnosis.firewalls.iptables_rules import read_iptables
+from pyvrrp.tools.diagnosis.firewalls.nft_rules import read_nft
+from pyvrrp.tools.diagnosis.host.own_network import read_network
 
 if TYPE_CHECKING:
     from tests.healthy.neighbors import Neighbor

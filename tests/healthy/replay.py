@@ -28,9 +28,9 @@ from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.status import Status
 from pyvrrp.tools.diagnosis import doctor
 from pyvrrp.tools.diagnosis.case import Case, Programs
-from pyvrrp.tools.diagnosis.database_logins import Outcome, database_logins
 from pyvrrp.tools.diagnosis.facts import Daemon, Device, Host, Route, SavedSysctl
-from pyvrrp.tools.diagnosis.own_network import LazyMapping
+from pyvrrp.tools.diagnosis.host.own_network import LazyMapping
+from pyvrrp.tools.diagnosis.services.database_logins import Outcome, database_logins
 from tests.healthy.facts import Facts, firewall_of
 from tests.healthy.rows import ADDRESSES, BACKUP, MASTER
 from tests.healthy.sites import HealthySite

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.tools.diagnosis.cables import hidden_cables
-from pyvrrp.tools.diagnosis.own_network import read_network
+from pyvrrp.tools.diagnosis.host.cables import hidden_cables
+from pyvrrp.tools.diagnosis.host.own_network import read_network
 from tests.topology.helpers.daemons import OURS, Daemon
 from tests.topology.helpers.lab import instance
 from tests.topology.helpers.net import Host, Net, inside

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from pyvrrp.config import exit_status, load
 from pyvrrp.errors import Severity
-from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
+from pyvrrp.tools.diagnosis.findings.compiler_format import render_problems as render
 from tests.profiles import examples
 from tests.property.helpers.strategies import ARGUMENTS, LINES
 from tests.unit.config.helpers.files import source

@@ -8,6 +8,6 @@
 - `auto_resume`: ends the maintenance if only this director can serve
 - `last_resort`: hands over again after this director has been master as a last resort
 
-`cli.failover` and `cli.failover_drain` print the results. `tools.diagnosis.failover` has what `doctor` says about a
-future failover.
+`cli.failover` and `cli.failover_drain` print the results. `tools.diagnosis.configuration.failover` has what `doctor`
+says about a future failover.
 """

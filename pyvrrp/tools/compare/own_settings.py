@@ -11,9 +11,15 @@ from pyvrrp.model.vrrp import State, VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.tools.compare.difference import Pair, difference
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.failover import GIVES_UP, always_wins, deciding_sessions, priority_range, tracked_weights
-from pyvrrp.tools.diagnosis.machine import own_addresses
-from pyvrrp.tools.diagnosis.scripts import scripts_that_give_up
+from pyvrrp.tools.diagnosis.configuration.failover import (
+    GIVES_UP,
+    always_wins,
+    deciding_sessions,
+    priority_range,
+    tracked_weights,
+)
+from pyvrrp.tools.diagnosis.configuration.machine import own_addresses
+from pyvrrp.tools.diagnosis.configuration.scripts import scripts_that_give_up
 
 _NOT_REACHED: Final = "one director gets no advertisements from the other, and both become master (split brain)"
 

@@ -11,7 +11,7 @@ from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.compare.difference import Pair
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.lost_adverts import UNLISTED
+from pyvrrp.tools.diagnosis.neighbors.lost_adverts import UNLISTED
 
 
 class _Member(NamedTuple):

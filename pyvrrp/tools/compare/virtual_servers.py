@@ -19,7 +19,7 @@ from pyvrrp.model.real_server import RealServer
 from pyvrrp.sentences import listing
 from pyvrrp.tools.compare.difference import difference
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.virtual_servers import CUT, obstacles
+from pyvrrp.tools.diagnosis.pools.virtual_servers import CUT, obstacles
 
 _AFTER_FAILOVER: Final = "the service changes after a failover"
 _OTHER_SERVERS: Final = f"the directors choose different servers, and {CUT}"

@@ -17,8 +17,8 @@ from pyvrrp.kernel.config_files import expand_pattern, split_director
 from pyvrrp.runtime.options import DEFAULT_CONFIG
 from pyvrrp.terminal import enable_colors
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.compiler_format import render_problems
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose, far_servers, read_case
+from pyvrrp.tools.diagnosis.findings.compiler_format import render_problems
 
 ERROR_STATUS: Final = 1
 """Exit status for an error that keepalived does not report, or a difference that breaks a pair of directors."""
@@ -51,7 +51,7 @@ def check(
     status = status or error_status(problems)
     problems = summarize(problems)
     if sarif:
-        from pyvrrp.tools.diagnosis.sarif import to_sarif
+        from pyvrrp.tools.diagnosis.findings.sarif import to_sarif
 
         text = to_sarif(problems)
     elif json_output:

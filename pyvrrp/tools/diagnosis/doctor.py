@@ -39,27 +39,22 @@ from pyvrrp.sentences import listing
 from pyvrrp.supervision.configuration import start_status
 from pyvrrp.terminal import enable_colors, protect, unprotect
 from pyvrrp.time_units import SECOND
-from pyvrrp.tools.diagnosis import (
-    gateway,
-    ipvs_buckets,
-    load_balancing,
-    network,
-    pool_ftp,
-    pool_nat,
-    pool_servers,
-    pool_traffic,
-    web_checks,
-)
-from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
-from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
-from pyvrrp.tools.diagnosis.cables import hidden_cables
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.causes import with_causes, without_symptoms
-from pyvrrp.tools.diagnosis.client_routes import CLIENT_ROUTE, neighbor_routes
-from pyvrrp.tools.diagnosis.clouds import clouds
-from pyvrrp.tools.diagnosis.compiler_format import UNLIMITED, paint, wrapped
-from pyvrrp.tools.diagnosis.database_logins import database_logins
-from pyvrrp.tools.diagnosis.director import (
+from pyvrrp.tools.diagnosis.configuration.drain_timeout import drained_databases
+from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, Examination, diagnose, read_case
+from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, SOCKETS, Service, Unread
+from pyvrrp.tools.diagnosis.findings.causes import with_causes, without_symptoms
+from pyvrrp.tools.diagnosis.findings.compiler_format import UNLIMITED, paint, wrapped
+from pyvrrp.tools.diagnosis.findings.evidence import Finding
+from pyvrrp.tools.diagnosis.findings.finding import finding, inside, merged, unchecked, with_command
+from pyvrrp.tools.diagnosis.findings.severity import is_minor
+from pyvrrp.tools.diagnosis.firewalls.openings import firewall
+from pyvrrp.tools.diagnosis.firewalls.own_rules import own_rules
+from pyvrrp.tools.diagnosis.firewalls.vmac_rules import bypassed_forward_rules
+from pyvrrp.tools.diagnosis.host.cables import hidden_cables
+from pyvrrp.tools.diagnosis.host.client_routes import CLIENT_ROUTE, neighbor_routes
+from pyvrrp.tools.diagnosis.host.clouds import clouds
+from pyvrrp.tools.diagnosis.host.director import (
     addresses,
     full_tables,
     interfaces,
@@ -68,37 +63,49 @@ from pyvrrp.tools.diagnosis.director import (
     own_devices,
     return_paths,
 )
-from pyvrrp.tools.diagnosis.drain_timeout import drained_databases
-from pyvrrp.tools.diagnosis.evidence import Finding
-from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, Examination, diagnose, read_case
-from pyvrrp.tools.diagnosis.expiry_sysctls import tcp_expiry
-from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, SOCKETS, Service, Unread
-from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, with_command
-from pyvrrp.tools.diagnosis.forwarding import gateway_forwarding
-from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
-from pyvrrp.tools.diagnosis.internet import internet
-from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
-from pyvrrp.tools.diagnosis.lost_adverts import unlisted_directors
-from pyvrrp.tools.diagnosis.managers import Managers
-from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK
-from pyvrrp.tools.diagnosis.openings import firewall
-from pyvrrp.tools.diagnosis.other_clusters import refused_clusters
-from pyvrrp.tools.diagnosis.own_rules import own_rules
-from pyvrrp.tools.diagnosis.pool_marks import missing_marks
-from pyvrrp.tools.diagnosis.pool_traffic import UPDATE_SECONDS
-from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
-from pyvrrp.tools.diagnosis.programs import automation, clock, confinement, network_services, others, service, units
-from pyvrrp.tools.diagnosis.readable_keys import with_readable_keys
-from pyvrrp.tools.diagnosis.real_server import arp, real_server
-from pyvrrp.tools.diagnosis.rights import for_the_host, rights
-from pyvrrp.tools.diagnosis.routes import routes
+from pyvrrp.tools.diagnosis.host.forwarding import gateway_forwarding
+from pyvrrp.tools.diagnosis.host.gather import gather, in_first_namespace
+from pyvrrp.tools.diagnosis.host.internet import internet
+from pyvrrp.tools.diagnosis.host.managers import Managers
+from pyvrrp.tools.diagnosis.host.prefix_lengths import hidden_own_addresses, other_prefixes
+from pyvrrp.tools.diagnosis.host.programs import (
+    automation,
+    clock,
+    confinement,
+    network_services,
+    others,
+    service,
+    units,
+)
+from pyvrrp.tools.diagnosis.host.readable_keys import with_readable_keys
+from pyvrrp.tools.diagnosis.host.rights import for_the_host, rights
+from pyvrrp.tools.diagnosis.host.saved_settings import forwarding_at_boot
+from pyvrrp.tools.diagnosis.neighbors import gateway, network
+from pyvrrp.tools.diagnosis.neighbors.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
+from pyvrrp.tools.diagnosis.neighbors.lost_adverts import unlisted_directors
+from pyvrrp.tools.diagnosis.neighbors.network import LISTEN_MAX_SECONDS, NETWORK
+from pyvrrp.tools.diagnosis.neighbors.other_clusters import refused_clusters
+from pyvrrp.tools.diagnosis.neighbors.tracked_gateway import missing_keywords, missing_routers
+from pyvrrp.tools.diagnosis.pools import (
+    ipvs_buckets,
+    load_balancing,
+    pool_ftp,
+    pool_nat,
+    pool_servers,
+    pool_traffic,
+    web_checks,
+)
+from pyvrrp.tools.diagnosis.pools.answers import judge_answers, judge_return_path
+from pyvrrp.tools.diagnosis.pools.expiry_sysctls import tcp_expiry
+from pyvrrp.tools.diagnosis.pools.pool_marks import missing_marks
+from pyvrrp.tools.diagnosis.pools.pool_traffic import UPDATE_SECONDS
+from pyvrrp.tools.diagnosis.pools.real_server import arp, real_server
+from pyvrrp.tools.diagnosis.pools.routes import routes
 from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
-from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
-from pyvrrp.tools.diagnosis.severity import is_minor
-from pyvrrp.tools.diagnosis.stop_order import stop_order
-from pyvrrp.tools.diagnosis.tracked_containers import tracked_containers
-from pyvrrp.tools.diagnosis.tracked_gateway import missing_keywords, missing_routers
-from pyvrrp.tools.diagnosis.vmac_rules import bypassed_forward_rules
+from pyvrrp.tools.diagnosis.services.database_logins import database_logins
+from pyvrrp.tools.diagnosis.services.local_services import local_services, stopped_services
+from pyvrrp.tools.diagnosis.services.stop_order import stop_order
+from pyvrrp.tools.diagnosis.services.tracked_containers import tracked_containers
 
 _LISTEN_MIN_SECONDS: Final = 0.2
 """Seconds to read what has arrived during the other examinations."""

@@ -21,17 +21,17 @@ from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.site.script_texts import read_script
 from pyvrrp.supervision.configuration import check_machine, read_key_files
 from pyvrrp.supervision.device_names import with_device_names
-from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
-from pyvrrp.tools.diagnosis.down_timer import slow_takeovers
-from pyvrrp.tools.diagnosis.drain_timeout import impossible_drains
-from pyvrrp.tools.diagnosis.evidence import uncontradicted
+from pyvrrp.tools.diagnosis.configuration import addresses, definitions, failover
+from pyvrrp.tools.diagnosis.configuration.down_timer import slow_takeovers
+from pyvrrp.tools.diagnosis.configuration.drain_timeout import impossible_drains
+from pyvrrp.tools.diagnosis.configuration.machine import foreign_addresses, ports
+from pyvrrp.tools.diagnosis.configuration.master_only import master_only
 from pyvrrp.tools.diagnosis.facts import Host
-from pyvrrp.tools.diagnosis.finding import edit
-from pyvrrp.tools.diagnosis.lost_adverts import unicast_interfaces
-from pyvrrp.tools.diagnosis.machine import foreign_addresses, ports
-from pyvrrp.tools.diagnosis.master_only import master_only
-from pyvrrp.tools.diagnosis.own_network import read_network
+from pyvrrp.tools.diagnosis.findings.evidence import uncontradicted
+from pyvrrp.tools.diagnosis.findings.finding import edit
+from pyvrrp.tools.diagnosis.host.own_network import read_network
+from pyvrrp.tools.diagnosis.neighbors.lost_adverts import unicast_interfaces
 from pyvrrp.tools.outside_checks import check_outside
 
 Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
@@ -39,7 +39,7 @@ Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
 
 def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
     if case.config.virtual_servers:
-        from pyvrrp.tools.diagnosis import (
+        from pyvrrp.tools.diagnosis.pools import (
             expiry_sysctls,
             master_pools,
             pool_udp,
@@ -64,7 +64,7 @@ def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
 
 def _tracked_gateways(case: Case) -> Iterator[ConfigProblem]:
     if any(instance.track_gateway for instance in case.instances):
-        from pyvrrp.tools.diagnosis.tracked_gateway import useless_keywords
+        from pyvrrp.tools.diagnosis.neighbors.tracked_gateway import useless_keywords
 
         yield from useless_keywords(case)
 
@@ -72,7 +72,8 @@ def _tracked_gateways(case: Case) -> Iterator[ConfigProblem]:
 def _scripts(case: Case) -> Iterator[ConfigProblem]:
     """The text of a script does not show which of its commands run. So `doctor` prints most warnings as notices."""
     if case.loaded.scripts:
-        from pyvrrp.tools.diagnosis import scripts, unsafe_database_checks
+        from pyvrrp.tools.diagnosis.configuration import scripts
+        from pyvrrp.tools.diagnosis.services import unsafe_database_checks
 
         yield from scripts.other_names(case)
         examinations = (
@@ -151,7 +152,7 @@ def far_servers(case: Case) -> Iterator[ConfigProblem]:
     """
     if not case.config.virtual_servers:
         return
-    from pyvrrp.tools.diagnosis.routes import routes
+    from pyvrrp.tools.diagnosis.pools.routes import routes
 
     for problem in routes(case):
         fix = problem.suggestion

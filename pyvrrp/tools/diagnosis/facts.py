@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pyvrrp.kernel.process.confinement import Confinement
     from pyvrrp.kernel.sockets.listeners import Listener, Process
     from pyvrrp.model.real_server import Forwarding
-    from pyvrrp.tools.diagnosis.firewall import Firewall
+    from pyvrrp.tools.diagnosis.firewalls.firewall import Firewall
 
 NEEDS_ROOT: Final = "needs root"
 FIREWALL: Final = "the firewall"

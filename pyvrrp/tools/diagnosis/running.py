@@ -15,13 +15,13 @@ from pyvrrp.observe.verdicts import Verdict
 from pyvrrp.sentences import listing
 from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.database_logins import checks_without_replica
-from pyvrrp.tools.diagnosis.down_timer import short_gaps
-from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
-from pyvrrp.tools.diagnosis.scripts import shell_errors
-from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_interfaces, silent_routers, unanswered_probes
-from pyvrrp.tools.diagnosis.weights import small_weights
+from pyvrrp.tools.diagnosis.configuration.down_timer import short_gaps
+from pyvrrp.tools.diagnosis.configuration.scripts import shell_errors
+from pyvrrp.tools.diagnosis.configuration.weights import small_weights
+from pyvrrp.tools.diagnosis.findings.finding import finding
+from pyvrrp.tools.diagnosis.neighbors.network import differing_settings, role_checks
+from pyvrrp.tools.diagnosis.neighbors.tracked_gateway import cut_off_interfaces, silent_routers, unanswered_probes
+from pyvrrp.tools.diagnosis.services.database_logins import checks_without_replica
 
 if TYPE_CHECKING:
     from pyvrrp.tools.diagnosis.examinations import Examination

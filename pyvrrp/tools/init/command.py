@@ -17,8 +17,8 @@ import typer
 
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.check import examine
-from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
-from pyvrrp.tools.diagnosis.own_network import read_network
+from pyvrrp.tools.diagnosis.findings.compiler_format import render_problems as render
+from pyvrrp.tools.diagnosis.host.own_network import read_network
 from pyvrrp.tools.init.options import Options, choose
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.service import PROCESSES

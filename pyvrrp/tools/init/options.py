@@ -18,8 +18,8 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
-from pyvrrp.tools.diagnosis.gather import has_director
-from pyvrrp.tools.diagnosis.own_network import find_mac, find_route, read_network
+from pyvrrp.tools.diagnosis.host.gather import has_director
+from pyvrrp.tools.diagnosis.host.own_network import find_mac, find_route, read_network
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import METHODS, Pool, parse_server
 from pyvrrp.tools.init.port_groups import ends_like_web_port, group_ports, service_of

@@ -16,7 +16,7 @@ from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host, Service
-from pyvrrp.tools.diagnosis.real_server import real_server
+from pyvrrp.tools.diagnosis.pools.real_server import real_server
 from pyvrrp.tools.init.ports import HTTP_PORTS, HTTPS_PORTS, Profile, find_profile, web_profile
 
 METHODS: Final = {

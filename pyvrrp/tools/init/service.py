@@ -35,7 +35,7 @@ from pyvrrp.tools.database_checks import (
     DatabaseCheck,
     Result,
 )
-from pyvrrp.tools.diagnosis.tracked_containers import RECIPE
+from pyvrrp.tools.diagnosis.services.tracked_containers import RECIPE
 from pyvrrp.tools.distribution import this_distribution
 from pyvrrp.tools.init.patroni import Patroni, find_manager, find_unit
 

@@ -17,8 +17,8 @@ from pyvrrp.runtime.options import Options as DaemonOptions
 from pyvrrp.sentences import listing
 from pyvrrp.site.programs import Kind
 from pyvrrp.site.stores import MANUAL
-from pyvrrp.tools.diagnosis.finding import set_sysctls
-from pyvrrp.tools.diagnosis.own_network import read_network
+from pyvrrp.tools.diagnosis.findings.finding import set_sysctls
+from pyvrrp.tools.diagnosis.host.own_network import read_network
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import Pool
 from pyvrrp.tools.init.service import LocalService, database_notes

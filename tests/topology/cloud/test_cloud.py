@@ -21,7 +21,7 @@ import pytest
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.extensions.cloud.aws import POLICY
 from pyvrrp.extensions.cloud.google import UPDATE
-from pyvrrp.tools.diagnosis.clouds import clouds
+from pyvrrp.tools.diagnosis.host.clouds import clouds
 from tests.topology.helpers.clouds import ENDPOINTS, HetznerCloud
 from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.google_cloud import TOKEN, GoogleCloud

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.observe.control import SilentError
-from pyvrrp.tools.diagnosis import gather
+from pyvrrp.tools.diagnosis.host import gather
 from tests.topology.helpers.commands import events
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, pyvrrp, show
 from tests.topology.helpers.findings import NFT, Finding, conf, doctor, of, repair

@@ -9,7 +9,8 @@ from contextlib import ExitStack
 import pytest
 
 from pyvrrp.extensions.link.director_link import PORT
-from pyvrrp.tools.diagnosis import gather, openings
+from pyvrrp.tools.diagnosis.firewalls import openings
+from pyvrrp.tools.diagnosis.host import gather
 from tests.topology.helpers.lab import VIP, Lab
 from tests.topology.helpers.net import inside
 from tests.topology.helpers.ufw import run

@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.kernel.routes import route_lookups
 from pyvrrp.kernel.routes.route_lookups import destinations, routes_to, summarize_routes
 from pyvrrp.model.routing import MAIN
-from pyvrrp.tools.diagnosis.own_network import read_network
+from pyvrrp.tools.diagnosis.host.own_network import read_network
 from tests.topology.helpers.lab import Lab
 from tests.topology.helpers.net import inside
 

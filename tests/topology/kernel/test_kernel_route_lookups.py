@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.diagnosis.facts import Route
-from pyvrrp.tools.diagnosis.own_network import find_route, read_network
+from pyvrrp.tools.diagnosis.host.own_network import find_route, read_network
 from tests.topology.helpers.net import Net, inside
 
 pytestmark = pytest.mark.root

@@ -11,7 +11,7 @@ from pyvrrp.config import exit_status, load
 from pyvrrp.config.expand import LONGEST
 from pyvrrp.config.language.problems import SHOWN_MAX
 from pyvrrp.errors import Severity
-from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
+from pyvrrp.tools.diagnosis.findings.compiler_format import render_problems as render
 from tests.unit.config.helpers.files import source
 
 EXPAND = import_module("pyvrrp.config.expand")

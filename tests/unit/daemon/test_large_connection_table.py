@@ -22,8 +22,8 @@ from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.reachability import local
 from pyvrrp.time_units import MINUTE
-from pyvrrp.tools.diagnosis import ipvs_buckets, pool_traffic
-from pyvrrp.tools.diagnosis.answers import judge_answers
+from pyvrrp.tools.diagnosis.pools import ipvs_buckets, pool_traffic
+from pyvrrp.tools.diagnosis.pools.answers import judge_answers
 from pyvrrp.workers.checkers import unanswered_clients
 from pyvrrp.workers.checkers.unanswered_clients import UnansweredClients
 from tests.unit.kernel.helpers.connection_table import fake_connections

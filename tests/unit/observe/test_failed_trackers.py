@@ -23,8 +23,8 @@ from pyvrrp.observe.summary import summarize
 from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Host
-from pyvrrp.tools.diagnosis.finding import finding, merged
-from pyvrrp.tools.diagnosis.network import missing_primaries
+from pyvrrp.tools.diagnosis.findings.finding import finding, merged
+from pyvrrp.tools.diagnosis.neighbors.network import missing_primaries
 from pyvrrp.tools.diagnosis.running import shown
 from tests.unit.config.helpers.files import source
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, NOW, OTHER, READY

@@ -10,7 +10,7 @@ from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.observe.status import Status, TableSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict
-from pyvrrp.tools.diagnosis.director import full_tables
+from pyvrrp.tools.diagnosis.host.director import full_tables
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 from tests.unit.tools.diagnosis.helpers.examined import examine
 from tests.unit.tools.diagnosis.helpers.hosts import HOST

@@ -12,7 +12,7 @@ import pytest
 
 from pyvrrp.tools import distribution
 from pyvrrp.tools.diagnosis.facts import Host, Module
-from pyvrrp.tools.diagnosis.finding import missing_module
+from pyvrrp.tools.diagnosis.findings.finding import missing_module
 
 ROCKY = {"ID": "rocky", "ID_LIKE": "rhel centos fedora"}
 UBUNTU = {"ID": "ubuntu", "ID_LIKE": "debian"}

@@ -25,7 +25,7 @@ from pyvrrp.extensions.cloud.provider import METADATA_SERVICE, CloudError, Provi
 from pyvrrp.net import Address
 from pyvrrp.observe.status import CloudState
 from pyvrrp.runtime import helper_process
-from pyvrrp.tools.diagnosis.clouds import clouds
+from pyvrrp.tools.diagnosis.host.clouds import clouds
 from tests.unit.config.helpers.files import loaded
 from tests.waiting import eventually
 

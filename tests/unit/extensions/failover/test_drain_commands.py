@@ -20,7 +20,7 @@ from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.time_units import MINUTE
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device
-from pyvrrp.tools.diagnosis.real_server import arp
+from pyvrrp.tools.diagnosis.pools.real_server import arp
 from tests.unit.cli.helpers.commands import run
 from tests.unit.config.helpers.files import source
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, MASTER

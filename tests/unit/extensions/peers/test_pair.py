@@ -20,7 +20,7 @@ from pyvrrp.observe.known_directors import FILE, KnownDirector, KnownDirectors, 
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.supervision.reload.overrides import apply_drain
 from pyvrrp.time_units import SECOND
-from pyvrrp.tools.diagnosis.network import differing_settings
+from pyvrrp.tools.diagnosis.neighbors.network import differing_settings
 from tests.unit.config.helpers.files import source
 from tests.unit.extensions.peers.helpers.directors import A, B, seen, state, told
 

@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.observe.others import OtherDirector, OtherInstance
 from pyvrrp.tools.compare.compare import compare_all
-from pyvrrp.tools.diagnosis.lost_adverts import unlisted_directors
+from pyvrrp.tools.diagnosis.neighbors.lost_adverts import unlisted_directors
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web

@@ -12,7 +12,7 @@ import pytest
 
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
 from pyvrrp.tools.diagnosis.check import against_other, check, examine
-from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
+from pyvrrp.tools.diagnosis.findings.compiler_format import render_problems as render
 
 PYVRRP = Path(sys.executable).parent / "pyvrrp"
 

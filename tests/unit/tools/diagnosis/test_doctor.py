@@ -26,8 +26,7 @@ from pyvrrp.net import Address
 from pyvrrp.observe.control import NotAllowedError
 from pyvrrp.observe.status import UnitSnapshot
 from pyvrrp.supervision.configuration import check_scripts
-from pyvrrp.tools.diagnosis import doctor, load_balancing, running
-from pyvrrp.tools.diagnosis.answers import judge_answers
+from pyvrrp.tools.diagnosis import doctor, running
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.doctor import MACHINE, parse_service, render, to_json
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose
@@ -45,12 +44,14 @@ from pyvrrp.tools.diagnosis.facts import (
     Service,
     Unread,
 )
-from pyvrrp.tools.diagnosis.finding import finding, merged, unchecked, with_command
-from pyvrrp.tools.diagnosis.firewall import Chain, Condition, Firewall, Rule
-from pyvrrp.tools.diagnosis.gather import _has_legacy_tables
-from pyvrrp.tools.diagnosis.managers import Managers
-from pyvrrp.tools.diagnosis.network import other_masters, silent_machines
-from pyvrrp.tools.diagnosis.real_server import real_server
+from pyvrrp.tools.diagnosis.findings.finding import finding, merged, unchecked, with_command
+from pyvrrp.tools.diagnosis.firewalls.firewall import Chain, Condition, Firewall, Rule
+from pyvrrp.tools.diagnosis.host.gather import _has_legacy_tables
+from pyvrrp.tools.diagnosis.host.managers import Managers
+from pyvrrp.tools.diagnosis.neighbors.network import other_masters, silent_machines
+from pyvrrp.tools.diagnosis.pools import load_balancing
+from pyvrrp.tools.diagnosis.pools.answers import judge_answers
+from pyvrrp.tools.diagnosis.pools.real_server import real_server
 from tests.unit.cli.helpers.commands import run
 from tests.unit.config.helpers.files import source
 from tests.unit.kernel.helpers.connection_table import fake_connections

@@ -12,7 +12,7 @@ from pyvrrp.kernel.sockets.listeners import Listener
 from pyvrrp.site.port_comparison import Comparison, LocalFacts, served_ports
 from pyvrrp.site.ports import find_ports
 from pyvrrp.tools.diagnosis.case import Case, Programs
-from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
+from pyvrrp.tools.diagnosis.services.local_services import local_services, stopped_services
 from tests.unit.observe.helpers.listeners import VIP, listener
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, allowing, web

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 import pyvrrp
-from pyvrrp.tools.diagnosis import causes
 from pyvrrp.tools.diagnosis.check_names import CHECKS
+from pyvrrp.tools.diagnosis.findings import causes
 
 ROOT = Path(pyvrrp.__file__).parent
-SOURCES = [*ROOT.glob("tools/diagnosis/*.py"), *ROOT.glob("observe/*.py")]
+SOURCES = [*ROOT.glob("tools/diagnosis/**/*.py"), *ROOT.glob("observe/*.py")]
 """`observe` has the sentences of `pyvrrp show`, which doctor turns into findings."""
 LISTED = [name for checks in CHECKS.values() for name in checks]
 POSITIONS = {"finding": 0, "missing_module": 0, "Sentence": 2}

@@ -8,11 +8,11 @@ from ipaddress import ip_address, ip_interface
 import pytest
 
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.client_routes import neighbor_routes
-from pyvrrp.tools.diagnosis.director import missing_interfaces
-from pyvrrp.tools.diagnosis.firewall import Firewall
-from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
-from pyvrrp.tools.diagnosis.openings import firewall as firewall_of_vrrp
+from pyvrrp.tools.diagnosis.firewalls.firewall import Firewall
+from pyvrrp.tools.diagnosis.firewalls.openings import firewall as firewall_of_vrrp
+from pyvrrp.tools.diagnosis.host.client_routes import neighbor_routes
+from pyvrrp.tools.diagnosis.host.director import missing_interfaces
+from pyvrrp.tools.diagnosis.services.local_services import local_services, stopped_services
 from tests.linear import Life, assert_linear
 from tests.unit.observe.helpers.listeners import listener
 from tests.unit.tools.diagnosis.helpers.examined import case_of

@@ -21,8 +21,8 @@ from pyvrrp.observe.others import Successor
 from pyvrrp.tools.diagnosis.doctor import MACHINE, render
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose
 from pyvrrp.tools.diagnosis.facts import Device, Host
-from pyvrrp.tools.diagnosis.finding import finding, inside, with_command
-from pyvrrp.tools.diagnosis.firewall import Chain, Firewall
+from pyvrrp.tools.diagnosis.findings.finding import finding, inside, with_command
+from pyvrrp.tools.diagnosis.firewalls.firewall import Chain, Firewall
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 
 SHELLS = ["bash --norc -i", "dash -i", "zsh -f -o interactive_comments -i"]
@@ -79,7 +79,7 @@ def paste(text: str, shell: str, directory: Path) -> list[str]:
 def all_texts() -> Iterator[str]:
     """Each sentence in the modules whose messages doctor prints, with a hostile name for each value."""
     root = Path(pyvrrp.__file__).parent
-    for pattern in ("tools/diagnosis/*.py", "config/**/*.py", "observe/summary*.py", "observe/others.py"):
+    for pattern in ("tools/diagnosis/**/*.py", "config/**/*.py", "observe/summary*.py", "observe/others.py"):
         for node in (node for path in root.glob(pattern) for node in ast.walk(ast.parse(path.read_text()))):
             if isinstance(node, ast.JoinedStr):
                 yield "".join(str(part.value) if isinstance(part, ast.Constant) else WORD for part in node.values)

@@ -12,11 +12,14 @@ import pytest
 
 from pyvrrp.errors import Severity
 from pyvrrp.kernel.sockets.listeners import Process
-from pyvrrp.tools.diagnosis import answers, asking, doctor, openings, pool_nat
+from pyvrrp.tools.diagnosis import doctor
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.network import hear
-from pyvrrp.tools.diagnosis.programs import automation, others, service
+from pyvrrp.tools.diagnosis.findings.finding import finding
+from pyvrrp.tools.diagnosis.firewalls import openings
+from pyvrrp.tools.diagnosis.host.programs import automation, others, service
+from pyvrrp.tools.diagnosis.neighbors import asking
+from pyvrrp.tools.diagnosis.neighbors.network import hear
+from pyvrrp.tools.diagnosis.pools import answers, pool_nat
 from pyvrrp.tools.installation import unit_rename
 from pyvrrp.tools.installation.report import next_steps
 from tests.unit.cli.helpers.commands import VIP, init

@@ -10,7 +10,7 @@ from pyvrrp.config import load
 from pyvrrp.model.checkers import BY_CLASS
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.time_units import SECOND
-from pyvrrp.tools.diagnosis.virtual_servers import useless_checks
+from pyvrrp.tools.diagnosis.pools.virtual_servers import useless_checks
 from tests.unit.cli.helpers.commands import VIP, init
 from tests.unit.config.helpers.files import source
 from tests.unit.tools.diagnosis.helpers.examined import examine

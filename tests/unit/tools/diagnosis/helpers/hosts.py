@@ -5,8 +5,8 @@ from __future__ import annotations
 from ipaddress import ip_interface
 
 from pyvrrp.tools.diagnosis.facts import Device, Host
-from pyvrrp.tools.diagnosis.firewall import Firewall
-from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
+from pyvrrp.tools.diagnosis.firewalls.firewall import Firewall
+from pyvrrp.tools.diagnosis.firewalls.iptables_rules import read_iptables
 
 WEB = """
 vrrp_instance web {{

@@ -6,8 +6,8 @@ import json
 from ipaddress import ip_address
 from typing import Any
 
-from pyvrrp.tools.diagnosis.firewall import Firewall, Value
-from pyvrrp.tools.diagnosis.nft_rules import read_nft
+from pyvrrp.tools.diagnosis.firewalls.firewall import Firewall, Value
+from pyvrrp.tools.diagnosis.firewalls.nft_rules import read_nft
 
 VRRP: dict[str, Value] = {
     "family": "ipv4",

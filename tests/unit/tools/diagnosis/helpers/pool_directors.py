@@ -13,21 +13,16 @@ import pytest
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.netns import visit
-from pyvrrp.tools.diagnosis import (
-    gather,
-    openings,
-    pool_ftp,
-    pool_marks,
-    pool_nat,
-    pool_traffic,
-)
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.examinations import diagnose
 from pyvrrp.tools.diagnosis.facts import Device, Route
-from pyvrrp.tools.diagnosis.firewall import Firewall
-from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
-from pyvrrp.tools.diagnosis.own_network import LazyMapping
-from pyvrrp.tools.diagnosis.pool_packets import CONNTRACK
+from pyvrrp.tools.diagnosis.firewalls import openings
+from pyvrrp.tools.diagnosis.firewalls.firewall import Firewall
+from pyvrrp.tools.diagnosis.firewalls.iptables_rules import read_iptables
+from pyvrrp.tools.diagnosis.host import gather
+from pyvrrp.tools.diagnosis.host.own_network import LazyMapping
+from pyvrrp.tools.diagnosis.pools import pool_ftp, pool_marks, pool_nat, pool_traffic
+from pyvrrp.tools.diagnosis.pools.pool_packets import CONNTRACK
 from tests.unit.kernel.helpers.connection_table import fake_connections
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, pool, web

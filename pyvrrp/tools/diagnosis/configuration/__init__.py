@@ -1,0 +1,1 @@
+"""Examinations of the file: addresses, scripts, weights, and settings that prevent a failover."""

@@ -1,0 +1,1 @@
+"""Creating findings, judging their evidence and severity, and printing them."""

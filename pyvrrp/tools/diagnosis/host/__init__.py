@@ -1,0 +1,1 @@
+"""Reading the facts of this machine, and examinations of its interfaces, programs, rights and uplink."""

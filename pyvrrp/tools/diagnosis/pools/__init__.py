@@ -1,0 +1,1 @@
+"""Examinations of virtual servers, of IPVS and of the real servers."""

@@ -1,0 +1,1 @@
+"""Examinations of a service on the director, such as a proxy or a database."""
