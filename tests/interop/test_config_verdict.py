@@ -124,6 +124,7 @@ DIFFERENT = [
         "what is no VRF shows when the route is added",
     ),
     ("V", "virtual_rules {; sport 80 table 5 preference 5; }", 5, 0, "2.2.7 refuses a single port"),
+    ("V", "virtual_rules {; ipproto 128 table 5 preference 5; }", 5, 0, "2.2.7 has the maximum 127 by mistake"),
     ("V", "virtual_rules {; sport 80-99999 table 5 preference 5; }", 0, 5, "there is no such port"),
     ("V", "virtual_rules {; dport 80-90x table 5 preference 5; }", 0, 5, "2.2.7 does not look at the rest"),
     ("R", "DNS_CHECK {; name a.b; }", 5, 0, "keepalived takes a first label of one character for an empty one"),

@@ -29,6 +29,14 @@ def decode_file(content: bytes) -> str:
     return content.decode("utf-8-sig", "surrogateescape")
 
 
+def has_mark_before_statement(content: bytes) -> bool:
+    """Whether a file begins with the byte order mark of UTF-8, and has a statement in its first line.
+
+    keepalived takes the mark for a keyword, or for a part of it. Before a comment, that does no harm.
+    """
+    return re.match(rb"\xef\xbb\xbf[ \t]*[^\s#!]", content) is not None
+
+
 def why_not_plain_text(text: str) -> str | None:
     """Say why no line of a decoded file can be understood. None: it is plain text."""
     if re.match(_UTF_16_OR_32, text):

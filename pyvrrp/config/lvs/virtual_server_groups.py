@@ -25,16 +25,18 @@ UNUSABLE: Final = "the group is ignored, with the virtual servers that use it"
 def build_groups(root: Statement, problems: Problems) -> dict[str, VirtualServerGroup]:
     """The groups with a valid entry, by name. Names are unique, as in keepalived: the first group is used."""
     found: dict[str, VirtualServerGroup] = {}
+    blocks: dict[str, Statement] = {}
     for block in root.children:
         if block.words[0] != "virtual_server_group" or len(block.words) != 2:
             continue
         name = block.words[1]
         group = _group(block, problems)
         if name in found:
-            message = f"virtual_server_group {name} is already defined"
+            first = problems.source.describe_earlier(blocks[name].line, block.line)
+            message = f"virtual_server_group {name} is already defined in {first}"
             problems.add(block.line, Severity.ERROR, message, "the first one is used", word=1)
         elif group is not None:
-            found[name] = group
+            found[name], blocks[name] = group, block
     return found
 
 

@@ -73,7 +73,7 @@ def _protocol(words: Words) -> int:
 def _ip_protocol(words: Words) -> int:
     text = words.argument()
     if text.isascii() and text.isdecimal():
-        number = int(text) if len(text) < 4 and int(text) < 128 else None  # the maximum in keepalived
+        number = int(text) if len(text) < 4 else None
     else:
         number = words.names.ip_protocol(text)
     if number is None or number > 255:

@@ -24,6 +24,7 @@ _SESSION_IGNORED: Final = "the session is ignored"
 def read_sessions(root: Statement, problems: Problems) -> tuple[BfdInstance, ...]:
     """The valid sessions. Names and neighbors are unique, as in keepalived: the first session is used."""
     sessions: dict[str, BfdInstance] = {}
+    blocks: dict[str, Statement] = {}
     neighbors: dict[Address, str] = {}
     for block in root.children:
         if block.word != "bfd_instance" or len(block.words) < 2:
@@ -35,7 +36,8 @@ def read_sessions(root: Statement, problems: Problems) -> tuple[BfdInstance, ...
                 block.line, f"the name is longer than {_SESSION_NAME_MAX} characters", _SESSION_IGNORED, word=1
             )
         elif name in sessions:
-            problems.error(block.line, f"bfd_instance {name} is defined already", _SESSION_IGNORED, word=1)
+            first = problems.source.describe_earlier(blocks[name].line, block.line)
+            problems.error(block.line, f"bfd_instance {name} is already defined in {first}", _SESSION_IGNORED, word=1)
         elif session is None:
             continue  # without a neighbor_ip, which the parser has reported
         elif session.neighbor_ip in neighbors:
@@ -46,7 +48,7 @@ def read_sessions(root: Statement, problems: Problems) -> tuple[BfdInstance, ...
             problems.error(block.line, message, _SESSION_IGNORED, word=1)
         else:
             _check_session(session, block, problems)
-            sessions[name], neighbors[session.neighbor_ip] = session, name
+            sessions[name], blocks[name], neighbors[session.neighbor_ip] = session, block, name
     return tuple(sessions.values())
 
 

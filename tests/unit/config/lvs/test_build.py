@@ -102,7 +102,7 @@ def test_a_colon_before_the_port_is_recognised() -> None:
 
 def test_the_first_group_with_a_name_is_used() -> None:
     text = "virtual_server_group G {\n10.0.0.1\n}\nvirtual_server_group G {\n10.0.0.2\n}\n"
-    assert complaints(text) == ["virtual_server_group G is already defined"]
+    assert complaints(text) == ["virtual_server_group G is already defined in line 1"]
     assert loaded(text).config.virtual_server_groups == (entries("10.0.0.1"),)
 
 

@@ -38,17 +38,47 @@ def test_methods(text: str, method: Method) -> None:
     assert read(text) == (method, [])
 
 
-@pytest.mark.parametrize(
-    "text",
-    [
-        *("dr", "FNAT", "DR foo", "NAT type ipip", "TUN type foo", "TUN type", "TUN port 55", "TUN type gue"),
-        *("TUN type gue port x", "TUN csum", "TUN type gre remcsum"),
-    ],
-)
+@pytest.mark.parametrize("text", ["dr", "FNAT", "DR//comment"])
 def test_invalid_methods(text: str) -> None:
     method, problems = read(text)
     assert method is None
     assert only(problems).effect
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        *("DR foo", "DR //direct routing", "DR \uff03comment", "NAT type ipip", "TUN ;comment", "TUN type foo"),
+        *("TUN type", "TUN port 55", "TUN type gue", "TUN type gue port x", "TUN csum", "TUN type gre remcsum"),
+        "TUN type gre //comment",
+    ],
+)
+def test_a_mistake_after_the_method_keeps_the_method(text: str) -> None:
+    """keepalived does the same. With the default, NAT, no client of such a site would be served."""
+    name = text.split()[0]
+    method, problems = read(text)
+    assert method == Method(Forwarding[name])
+    assert problems[-1].severity is Severity.ERROR
+    assert problems[-1].effect.startswith(f"{name} is used")
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        "lb_kind DR //comment\nsorry_server 10.0.0.9 80\nreal_server 10.0.0.2 80 {\n}",
+        "lvs_method DR // comment\nsorry_server 10.0.0.9 80\nreal_server 10.0.0.2 80 {\n}",
+        (
+            "lb_kind NAT\nsorry_server 10.0.0.9 80\nsorry_server_lvs_method DR //comment\n"
+            "real_server 10.0.0.2 80 {\nlvs_method DR //comment\n}"
+        ),
+    ],
+)
+def test_each_keyword_keeps_its_method_before_a_false_comment(lines: str) -> None:
+    found = loaded(f"virtual_server 10.0.0.1 80 {{\nlb_algo rr\nprotocol TCP\n{lines}\n}}\n")
+    (server,) = found.config.virtual_servers
+    assert [real_server.forwarding for real_server in server.real_servers] == [Forwarding.DR]
+    assert server.sorry_server.forwarding is Forwarding.DR
+    assert {problem.suggestion for problem in found.problems} == {"begin a comment with # or !"}
 
 
 def test_methods_in_small_letters_are_recognised() -> None:

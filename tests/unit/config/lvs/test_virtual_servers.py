@@ -152,7 +152,7 @@ def test_a_refused_value_and_its_default_are_one_problem() -> None:
         (HEAD + "sorry_server_inhibit\n" + RS, ["`sorry_server_inhibit` must come after sorry_server"]),
         (HEAD + "sorry_server fe80::1 80\n" + RS, ["the virtual server is IPv4"]),
         (HEAD + "sorry_server foo\n" + RS, ["`foo` is not an IP address"]),
-        (HEAD + RS + RS, ["real server 10.0.0.2:80 is configured twice"]),
+        (HEAD + RS + RS, ["real server 10.0.0.2:80 is already configured in line 5"]),
         (HEAD + RS + "real_server fe80::2 80 {\n}\n", ["the virtual server is IPv4"]),
         (HEAD + RS + "real_server foo 80 {\n}\n", ["`foo` is not an IP address"]),
         (HEAD + "quorum 5\n" + RS, ["quorum 5 is more than the sum of all weights (1)"]),
@@ -240,7 +240,9 @@ def test_the_same_service_twice() -> None:
     found = loaded("".join(f"virtual_server 10.0.0.1 80 {{\n{HEAD}{servers}}}\n" for servers in (RS, again)))
     (made,) = found.config.virtual_servers
     assert [str(server.endpoint) for server in made.real_servers] == ["10.0.0.2:80", "10.0.0.3:80"]
-    assert reported(found.problems) == [(8, Severity.ERROR, "virtual server [10.0.0.1]:tcp:80 is already configured")]
+    assert reported(found.problems) == [
+        (8, Severity.ERROR, "virtual server [10.0.0.1]:tcp:80 is already configured in line 1")
+    ]
 
 
 @pytest.mark.parametrize(

@@ -146,6 +146,7 @@ def on(**rest: Any) -> Rule:
         ("inet6 from all table 100 preference 5", on(version=6, source=ip_interface("::/0"))),
         ("fwmark 0x10/0xff tos 8 table 100 preference 5", on(fwmark=16, fwmask=255, tos=8)),
         ("iif eth0 oif eth1 sup_pl 0 table 100 preference 5", on(iif="eth0", oif="eth1", suppress_prefixlength=0)),
+        *((f"ipproto {number} table 100 preference 5", on(ipproto=number)) for number in (127, 128, 132, 255)),
         ("ipproto sctp sport 80 dport 1-9 table 100 preference 5", on(ipproto=132, sport=(80, 80), dport=(1, 9))),
         ("uidrange 1-2 tunnel-id 7 table 100 preference 5", on(uidrange=(1, 2), tunnel_id=7)),
         ("l3mdev preference 5 no_track protocol 9", on(table=None, l3mdev=True, track=False, protocol=9)),
@@ -168,6 +169,7 @@ def test_valid_rules(line: str, expected: Rule | None) -> None:
         "realms 5 blackhole preference 5",
         "sport 80-99999 table 5 preference 5",
         "ipproto nosuch table 5 preference 5",
+        "ipproto 256 table 5 preference 5",
     ],
 )
 def test_invalid_rules(line: str) -> None:

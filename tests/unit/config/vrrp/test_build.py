@@ -299,7 +299,7 @@ def test_old_names() -> None:
 @pytest.mark.parametrize(
     ("text", "line", "message"),
     [
-        (block("neighbor_ip 192.0.2.8"), 4, "bfd_instance B is defined already"),
+        (block("neighbor_ip 192.0.2.8"), 4, "bfd_instance B is already defined in line 1"),
         (block("neighbor_ip 192.0.2.1", name="C"), 4, "bfd_instance B already has the neighbor_ip 192.0.2.1"),
         (block("neighbor_ip 192.0.2.8", name="N" * 32), 4, "the name is longer than 31 characters"),
         (
