@@ -21,7 +21,7 @@ from topology import DIRECTORS, PORT, REAL_SERVERS, connect_servers
 PRIORITY = {"director1": 100, "director2": 90}
 ADVERT_INT = 1.0
 CHECK_TIMEOUT = 3
-RETRIES = 3
+RETRIES = 1
 REACTION = 0.1
 """Seconds of work, at most, until a director has reacted to an event and the lab has noticed it."""
 START = 60
@@ -381,14 +381,12 @@ class Scenario:
         lost = self.lab.answers(since - 0.5)[None]
         names = self.lab.answers(after)
         tries = RETRIES * self.before_retry
-        # keepalived ignores nb_get_retry, so its number of attempts is unknown.
-        expected = self.limits(tries, tries + self.delay_loop) if self.lab.runs_pyvrrpd() else None
+        expected = self.limits(tries, tries + self.delay_loop)
         only = took is not None and set(names) == {left}
         text = f"{dead} is out of both pools after {seconds(took)}, {lost} lost until then; {left} answers all"
         if not only:
             text = f"{dead} is out of both pools after {seconds(took)}; then {dict(names)}"
-        in_time = expected is None or between(took, expected)
-        return Result(ok=only and in_time, text=text, took=took, expected=expected, lost=lost)
+        return Result(ok=only and between(took, expected), text=text, took=took, expected=expected, lost=lost)
 
     async def server_up(self) -> Result:
         """The time counts from when the server listens: its start says nothing about the directors."""

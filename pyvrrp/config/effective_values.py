@@ -120,7 +120,7 @@ def _keywords(path: str) -> list[Keyword]:
 @cache
 def _same(path: str, word: str) -> tuple[str, ...]:
     """The keyword, and others that set the same value."""
-    old = (row.word for row in schema()[path].values() if row.instead == word)
+    old = (row.word for row in schema()[path].values() if row.instead == word and not row.is_ignored)
     return tuple(dict.fromkeys((word, *old, *next((names for names in SAME if word in names), ()))))
 
 

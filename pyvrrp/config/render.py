@@ -230,9 +230,11 @@ def _is(statement: Statement, server: RealServer, pool: VirtualServer) -> bool:
 
 
 def _usable(statement: Statement) -> bool:
-    """Whether the reader has accepted the arguments."""
+    """Whether the reader has accepted the arguments, and uses them."""
     row = statement.row
-    return row is None or row.read is None or statement.value is not None
+    if row is None:
+        return True
+    return not row.is_ignored and (row.read is None or statement.value is not None)
 
 
 def _lines(nodes: Iterable[Node], depth: int, show: bool, origins: bool) -> Iterator[tuple[str, Node]]:

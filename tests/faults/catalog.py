@@ -285,7 +285,7 @@ FAULTS = (
     fault("cut-off", "the master is cut off from backup and client for 10 s", lambda s: s.cut_off("d1", 10)),
     guest("pool", "the master is cut off from its real servers for 60 s; `track_virtual_servers`",
           lambda s: s.lose_servers("d1", 60), Needs(reference=True)),
-    guest("pool-retries", "the same with `retry 3`, as in `examples/lvs-nat`",
+    guest("pool-retries", "the same with `retry 3`",
           lambda s: s.lose_servers("d1", 60), Needs(reference=True, retries=3)),
     # Two faults at once
     fault("memory-and-kill", "no free memory for 10 s, and `kill -9` of the master's VRRP process",

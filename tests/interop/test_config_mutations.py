@@ -42,7 +42,6 @@ KNOWN: Final = {
     "newer": "keepalived 2.4 knows the keyword",
     "device": "a line whose device is not there is not read to its end, where an argument is missing",
     "swallowed": "a list that is not closed swallows keywords; keepalived takes them for data and says nothing",
-    "nb_get_retry": "in TCP_CHECK and UDP_CHECK it is taken as retry",
 }
 NEWER: Final = "|".join(
     {word for words in schema().values() for word, row in words.items() if row.newer or row.ours}
@@ -96,8 +95,6 @@ def reason(status: int | None, said: str, messages: str, text: str) -> str | Non
         return "crash or hang"
     if re.search(f"unknown keyword '(?:{NEWER})'", said, re.IGNORECASE):
         return "newer"
-    if "nb_get_retry" in said:
-        return "nb_get_retry"
     if "doesn't exist" in said and "needs an argument" in messages:
         return "device"
     if status == 0 and "seems not to be closed" in messages:

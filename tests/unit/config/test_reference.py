@@ -26,7 +26,7 @@ def test_problems_of_the_reference_configuration() -> None:
     found = loaded(TEXT)
     assert [(problem.span.line, problem.span.column, problem.message) for problem in found.problems] == [
         (1, 1, "sync group NC-MAIN-API has only one member"),
-        (33, 1, "`nb_get_retry` is not a keyword of TCP_CHECK; keepalived ignores it here"),
-        (42, 1, "`nb_get_retry` is not a keyword of TCP_CHECK; keepalived ignores it here"),
+        (33, 1, "`nb_get_retry` is not a keyword of TCP_CHECK"),
+        (42, 1, "`nb_get_retry` is not a keyword of TCP_CHECK"),
     ]
     assert found.fatal == ()

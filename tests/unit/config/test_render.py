@@ -89,6 +89,12 @@ def test_origins() -> None:
     assert "expanded from" in found["priority 120"]
 
 
+def test_an_ignored_nb_get_retry_is_not_the_origin_of_retry() -> None:
+    found = lines(SERVER % ("", "TCP_CHECK {\nnb_get_retry 3\n}"))
+    assert found["retry 1"] == "default"
+    assert "nb_get_retry 3" not in found
+
+
 def test_inherited_values_of_a_checker() -> None:
     found = lines(SERVER % ("delay_loop 7\nconnect_timeout 2", "retry 4\nTCP_CHECK {\n}"))
     assert found["delay_loop 7"] == f"{MAIN}:5"
@@ -119,7 +125,7 @@ def test_secrets_are_masked() -> None:
 
 def test_the_defaults_are_filled_in() -> None:
     written = render(source(TEXT))
-    for line in ("version 2", "garp_master_delay 5", "quorum 1", "warmup 6", "connect_ip 10.71.12.76", "retry 3"):
+    for line in ("version 2", "garp_master_delay 5", "quorum 1", "warmup 6", "connect_ip 10.71.12.76", "retry 1"):
         assert f" {line}\n" in written
 
 

@@ -314,6 +314,8 @@ ELSEWHERE |= {("static_ipaddress", "track_group"): GROUP + PLACES["static_ipaddr
 ELSEWHERE |= {(path, "preferred_lft"): PLACES[path].replace("10.0.0.9/24", "fe80::9/64") for path in ADDRESSES[::2]}
 ELSEWHERE |= {(ADDRESSES[1], "preferred_lft"): PLACES[ADDRESSES[1]].replace("10.0.0.1/24", "fe80::9/64")}
 WITHOUT_EFFECT = {
+    ("virtual_server/real_server/TCP_CHECK", "nb_get_retry"): "keepalived ignores it too",
+    ("virtual_server/real_server/UDP_CHECK", "nb_get_retry"): "keepalived ignores it too",
     ("virtual_server", "hashed"): "sets nothing in keepalived either",
     ("vrrp_instance", "no_virtual_ipaddress"): "keeps the complaint away",
     ("vrrp_instance", "accept"): "the default, which no_accept changes",

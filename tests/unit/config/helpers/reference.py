@@ -72,7 +72,7 @@ def _server(address: str) -> RealServer:
         forwarding=Forwarding.NAT,
         checkers=(
             TcpCheck(
-                timing=CheckTiming(delay_loop=6 * SECOND, retry=3, delay_before_retry=3 * SECOND, warmup=6 * SECOND),
+                timing=CheckTiming(delay_loop=6 * SECOND, retry=1, delay_before_retry=3 * SECOND, warmup=6 * SECOND),
                 connect=ConnectOptions(target=endpoint, connect_timeout=3 * SECOND),
             ),
         ),

@@ -87,13 +87,23 @@ def test_the_default_of_warmup_is_delay_loop_of_the_checker() -> None:
     assert (check.timing.delay_loop, check.timing.warmup) == (6 * SECOND, 6 * SECOND)
 
 
-def test_nb_get_retry_is_read_as_retry_and_reported() -> None:
-    (check,), problems = checks("nb_get_retry 3")
-    assert check.timing.retry == 3
+@pytest.mark.parametrize("kind", ["TCP_CHECK", "UDP_CHECK"])
+@pytest.mark.parametrize(
+    ("lines", "inherited", "retry"),
+    [
+        ("nb_get_retry 3", "", 1),
+        ("nb_get_retry 0", "", 1),
+        ("nb_get_retry 3", "retry 2", 2),
+        ("retry 5\nnb_get_retry 3", "", 5),
+    ],
+)
+def test_nb_get_retry_is_ignored_as_in_keepalived(kind: str, lines: str, inherited: str, retry: int) -> None:
+    (check,), problems = checks(lines, kind=kind, vs=inherited)
+    assert check.timing.retry == retry
     problem = only(problems)
     assert (problem.severity, problem.kind) == (Severity.DEPRECATED, ProblemClass.UNKNOWN_KEYWORD)
-    assert problem.effect.startswith("read as `retry`")
-    assert checks("nb_get_retry 3\nretry 5")[0][0].timing.retry == 5
+    assert problem.effect == "ignored, as in keepalived"
+    assert "write `retry`" in str(problem.suggestion)
 
 
 def test_bind_port_needs_bindto() -> None:
