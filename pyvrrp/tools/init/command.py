@@ -59,7 +59,7 @@ def init(paths: Sequence[str], options: Options, *, force: bool) -> int:
     if len(paths) > 1 and pair.password is None and (pair.services or pair.pools or pair.uplink):
         pair = replace(pair, key=token_bytes(_KEY_BYTES))
     is_unreachable = _only_master_reaches_pool(pair)
-    pair = replace(pair, tracks_pool=len(paths) > 1 and bool(pair.pools) and not is_unreachable)
+    pair = replace(pair, tracks_pool=bool(pair.pools) and not is_unreachable)
     for path, priority in zip(paths, _ALL_PRIORITIES, strict=False):
         try:
             if _has_content(path):
@@ -74,7 +74,7 @@ def init(paths: Sequence[str], options: Options, *, force: bool) -> int:
         typer.echo("A second director needs the same password: to write both files, run pyvrrp init FILE FILE2.")
     if pair.gateway is None and any(pool.method == "NAT" for pool in pair.pools):
         typer.echo("The default gateway of the real servers must move too: add --gateway ADDRESS/LENGTH.")
-    if is_unreachable and len(paths) > 1:
+    if is_unreachable:
         typer.echo("A backup cannot check the real servers. Give each director an address in their")
         typer.echo("network, and then add track_virtual_servers to the vrrp_instance.")
     for paragraph in service_notes(pair):

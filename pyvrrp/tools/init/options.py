@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_interface
@@ -16,14 +16,15 @@ from pyvrrp.data_classes import frozen
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
-from pyvrrp.net import Interface
+from pyvrrp.net import Address, Interface
 from pyvrrp.sentences import listing
+from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.host.gather import has_director
 from pyvrrp.tools.diagnosis.host.own_network import find_mac, find_route, read_network
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import METHODS, Pool, parse_server
 from pyvrrp.tools.init.port_groups import ends_like_web_port, group_ports, service_of
-from pyvrrp.tools.init.ports import find_profile
+from pyvrrp.tools.init.ports import ends_like_https_port, find_profile
 from pyvrrp.tools.init.service import LocalService, parse_service
 
 T = TypeVar("T")
@@ -109,7 +110,7 @@ def choose(options: Options) -> Pair:
         site_name = value(options.virtualhost, "--virtualhost", "", parse_site_name, None)
     elif asks and any(pool.profile.is_web for pool in pools):
         site_name = _ask_optional("Name of the web site (virtualhost), such as www.example.com", parse_site_name)
-    pools = _with_site_name(pools, site_name)
+    pools = _with_http3(_with_site_name(pools, site_name))
     return Pair(
         vip=vip,
         more_vips=tuple(more_vips),
@@ -187,6 +188,12 @@ def _with_site_name(pools: Sequence[Pool], name: str | None) -> list[Pool]:
     return [replace(pool, virtualhost=name) if pool in of_site else pool for pool in pools]
 
 
+def _with_http3(pools: Sequence[Pool]) -> list[Pool]:
+    """Give each UDP pool the HTTPS pool that has the same port of the VIP."""
+    sites = {pool.port: pool for pool in pools if pool.profile.is_https}
+    return [replace(pool, site=sites.get(pool.port)) if pool.protocol is Protocol.UDP else pool for pool in pools]
+
+
 def _may_be_web(pool: Pool) -> bool:
     services = {service_of(port) for port in (pool.port, *pool.server_ports)}
     return pool.protocol is not Protocol.UDP and services <= {None, "HTTP", "HTTPS"}
@@ -194,7 +201,8 @@ def _may_be_web(pool: Pool) -> bool:
 
 def choose_pools(options: Options, vip: Interface) -> list[Pool]:
     """The pools of the command line: one for each service of the servers. Raises typer.BadParameter."""
-    servers = [server for server, _ in _parse_servers(options)]
+    parsed = _parse_servers(options)
+    servers = [server for server, _ in parsed]
     try:
         groups = group_ports(servers, options.vip_ports)
     except ValueError as error:
@@ -202,11 +210,34 @@ def choose_pools(options: Options, vip: Interface) -> list[Pool]:
     method = options.method or _usual_method(servers, vip)
     pools = []
     for group in groups:
-        texts = [
-            text for text, server in zip(options.servers, servers, strict=True) if server.port in group.server_ports
-        ]
-        pools.append(choose_pool(replace(options, servers=texts, port=group.vip_port, method=method), vip))
+        members = {
+            text: (server, protocol)
+            for text, (server, protocol) in zip(options.servers, parsed, strict=True)
+            if server.port in group.server_ports
+        }
+        pools += (
+            choose_pool(replace(options, servers=texts, port=group.vip_port, method=method), vip)
+            for texts in _split_protocols(members, group.vip_port)
+        )
     return pools
+
+
+def _split_protocols(members: Mapping[str, tuple[Endpoint, Protocol | None]], vip_port: int) -> list[list[str]]:
+    """The values of --server for one port of the VIP: in one list, or in one for TCP and one for UDP.
+
+    If the machines of the two protocols differ, a suffix was probably forgotten, and `_common_protocol` says so.
+    But a web site often shares its port with HTTP/3 on some of its servers, or with a VPN on others.
+    """
+    tcp: dict[str, Address] = {}
+    udp: dict[str, Address] = {}
+    for text, (server, protocol) in members.items():
+        protocols = find_profile(vip_port, server.port, protocol).protocols
+        if len(protocols) > 1:
+            return [list(members)]
+        (udp if Protocol.UDP in protocols else tcp)[text] = server.address
+    if tcp and udp and (ends_like_https_port(vip_port) or set(tcp.values()) == set(udp.values())):
+        return [list(tcp), list(udp)]
+    return [list(members)]
 
 
 def _parse_servers(options: Options) -> list[tuple[Endpoint, Protocol | None]]:
@@ -280,7 +311,8 @@ def _common_protocol(servers: Sequence[tuple[Endpoint, Protocol | None]], vip_po
         if found != expected:
             raise typer.BadParameter(
                 f"the servers have different protocols: {first} has {_protocol_names(expected)},"
-                f" but {server} has {_protocol_names(found)}. Write the same suffix after each server",
+                f" but {server} has {_protocol_names(found)}. Write the same suffix after each server."
+                " For both protocols, write each server twice: with /tcp and with /udp",
                 param_hint="--server",
             )
         common = common or protocol
@@ -356,7 +388,20 @@ def parse_site_name(text: str) -> str:
 
 def _device(vip: Interface, *, direct: bool = False) -> str | None:
     """Propose the interface that leads to the address. `direct`: only if no router is between."""
+    network = read_network()
+    if vip.ip in network.own_addresses:  # a running master has no route to its own address
+        return _device_in_network(vip, network)
     route = find_route(vip.ip)
     if route is None or route.device == "lo" or (direct and route.gateway is not None):
         return None
     return route.device
+
+
+def _device_in_network(vip: Interface, host: Host) -> str | None:
+    """The interface in the network of an address that this machine has."""
+    for device in host.devices.values():
+        addresses = [own.ip for own in device.addresses if vip.ip in own.network]
+        if addresses and not device.loopback:
+            is_vmac = device.kind in ("macvlan", "ipvlan") and addresses == [vip.ip]
+            return device.parent if is_vmac and device.parent else device.name
+    return None

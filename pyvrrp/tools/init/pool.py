@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from shlex import quote
 from typing import Final
 
@@ -17,6 +17,7 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host, Service
 from pyvrrp.tools.diagnosis.pools.real_server import real_server
+from pyvrrp.tools.init.port_groups import service_of
 from pyvrrp.tools.init.ports import HTTP_PORTS, HTTPS_PORTS, Profile, find_profile, web_profile
 
 METHODS: Final = {
@@ -60,6 +61,8 @@ class Pool:
     """None: the command line names no protocol, so the port decides."""
     virtualhost: str | None = None
     """The name of the web site. A pool with a name gets web checks, even on an unknown port."""
+    site: Pool | None = None
+    """For a UDP pool: the HTTPS pool on the same port of the VIP. The machines that are in both serve HTTP/3."""
 
     @property
     def profile(self) -> Profile:
@@ -137,22 +140,45 @@ class Pool:
         if self.profile.fail_open:
             yield "    fail_open", "if all servers fail their checks, they still get clients"
 
+    def _site_server(self, server: Endpoint) -> Endpoint | None:
+        """The HTTPS server on the machine of an HTTP/3 server. None for other servers, such as those of a VPN."""
+        if self.site is None:
+            return None
+        if server in self.site.servers:
+            return server
+        if service_of(server.port) not in (None, "HTTPS"):
+            return None
+        return next((other for other in self.site.servers if other.address == server.address), None)
+
     def _server_lines(self, server: Endpoint) -> Iterator[tuple[str, str]]:
-        profile = self.profile
         yield "", ""
         yield f"    real_server {server.address} {server.port} {{", ""
-        for check in profile.checks:
-            yield f"        {check} {{", _CHECK_COMMENTS.get(check, "")
-            yield from _REQUEST_LINES.get(check, ())
-            if self.virtualhost is not None:
-                yield "            http_protocol 1.1", "some servers refuse HTTP/1.0"
-                if check == "SSL_GET":
-                    yield "            enable_sni", "the TLS handshake names the site too"
-            yield f"            connect_timeout {profile.connect_timeout}", profile.timeout_comment
-            yield "            retry 1", ""
-            yield "            delay_before_retry 1", ""
-            yield "        }", ""
+        if self.site is not None and (https := self._site_server(server)):
+            yield from self.check_lines("UDP_CHECK")
+            yield "", "HTTP/3 clients leave this server if its site fails:"
+            own_lines = [f"connect_port {https.port}"] if https != server else []
+            if self.site.virtualhost is not None:
+                own_lines.append(f"virtualhost {self.site.virtualhost}")
+            yield from self.site.check_lines("SSL_GET", own_lines)
+        else:
+            for check in self.profile.checks:
+                yield from self.check_lines(check)
         yield "    }", ""
+
+    def check_lines(self, check: str, own_lines: Sequence[str] = ()) -> Iterator[tuple[str, str]]:
+        profile = self.profile
+        yield f"        {check} {{", _CHECK_COMMENTS.get(check, "")
+        yield from _REQUEST_LINES.get(check, ())
+        for line in own_lines:
+            yield f"            {line}", ""
+        if self.virtualhost is not None:
+            yield "            http_protocol 1.1", "some servers refuse HTTP/1.0"
+            if check == "SSL_GET":
+                yield "            enable_sni", "the TLS handshake names the site too"
+        yield f"            connect_timeout {profile.connect_timeout}", profile.timeout_comment
+        yield "            retry 1", ""
+        yield "            delay_before_retry 1", ""
+        yield "        }", ""
 
     def hints(self) -> Iterator[str]:
         """Paragraphs about what the operator must know of this service."""
@@ -164,7 +190,14 @@ class Pool:
             yield self.tls_warning
         if profile.protocol_hint:
             yield profile.protocol_hint.format(port=self.servers[0].port)
-        if profile.hint:
+        with_http3 = [server for server in self.servers if self._site_server(server)]
+        if with_http3:
+            yield (
+                f"UDP port {self.port} is taken for HTTP/3 on {listing(str(server.address) for server in with_http3)},"
+                " so the UDP pool also removes such a server when its HTTPS check fails."
+                " If that port belongs to a VPN, replace SSL_GET with PING_CHECK in the UDP pool."
+            )
+        if profile.hint and len(with_http3) < len(self.servers):
             yield profile.hint
         if self.has_tcp:
             yield (

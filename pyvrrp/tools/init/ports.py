@@ -31,6 +31,10 @@ class Profile:
     def is_web(self) -> bool:
         return self in (_HTTP, _HTTPS)
 
+    @property
+    def is_https(self) -> bool:
+        return self == _HTTPS
+
 
 def _usually_udp(service: str) -> Profile:
     """Such a port stays TCP, because several of these services can use both protocols."""
@@ -116,10 +120,14 @@ HTTP_PORTS: Final = frozenset(port for port, profile in PROFILES.items() if prof
 HTTPS_PORTS: Final = frozenset(port for port, profile in PROFILES.items() if profile is _HTTPS)
 
 
+def ends_like_https_port(port: int) -> bool:
+    """Ports such as 9443 are usual for HTTPS."""
+    return port % 1000 == 443
+
+
 def web_profile(vip_port: int, server_port: int) -> Profile:
-    """The profile of a web site on an unknown port. Ports such as 9443 are usual for HTTPS."""
-    is_https = any(port % 1000 == 443 for port in (vip_port, server_port))
-    return _HTTPS if is_https else _HTTP
+    """The profile of a web site on an unknown port."""
+    return _HTTPS if ends_like_https_port(vip_port) or ends_like_https_port(server_port) else _HTTP
 
 
 def _profile_of_ports(vip_port: int, server_port: int) -> Profile:

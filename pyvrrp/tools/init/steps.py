@@ -43,11 +43,11 @@ def service_notes(pair: Pair) -> Iterator[str]:
         yield from service.warnings
     yield from database_notes(pair.services, preempt=pair.preempt)
     yield from _data_notes(pair.services)
-    if len(pair.pools) > 1:
-        ports = listing(str(pool.port) for pool in pair.pools)
+    ports = dict.fromkeys(str(pool.port) for pool in pair.pools)
+    if len(ports) > 1:
         yield (
-            f"The ports {ports} of the VIP each have their own virtual server. To join ports of the servers in one"
-            " pool, give them the same --port."
+            f"The ports {listing(ports)} of the VIP each have their own virtual server."
+            " To join ports of the servers in one pool, give them the same --port."
             " In `pyvrrp drain` and `pyvrrp server`, an address without a port means all ports of that machine."
         )
     yield from dict.fromkeys(hint for pool in pair.pools for hint in pool.hints())
@@ -147,7 +147,7 @@ def _pool_steps(pools: Sequence[Pool], vip: Interface) -> Iterator[str]:
     check = ""
     if pools[0].method != "NAT":
         commands.pop()
-        doctors = (pool.commands(vip)[-1] for pool in pools)
+        doctors = dict.fromkeys(pool.commands(vip)[-1] for pool in pools)
         check = _paragraph("Real servers do not need pyvrrp. If one has it, you can check its setup:", *doctors)
     yield _paragraph("On each real server, run as root:", *commands) + check
     own = read_network().own_addresses

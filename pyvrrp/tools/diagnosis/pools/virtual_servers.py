@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import TypeGuard, Final, NamedTuple
 
 from pyvrrp.config.language.arguments import read_host
 from pyvrrp.config.language.source import Line
@@ -128,10 +128,14 @@ def _check_line(block: Statement, real: RealServer, index: int) -> Line:
     return lines[keywords[:index].count(keyword)]
 
 
-def _is_pinged(real: RealServer, address: Address) -> bool:
-    """Whether a PING_CHECK of the real server fails if the machine with this address is switched off."""
-    pings = (check for check in real.checkers if isinstance(check, PingCheck))
-    return any(ping.connect.target.address == address for ping in pings)
+def _accepts_silence(check: Checker) -> TypeGuard[UdpCheck]:
+    return isinstance(check, UdpCheck) and check.require_reply is None
+
+
+def _must_answer(real: RealServer, address: Address) -> bool:
+    """Whether a check of the real server fails if the machine with this address is switched off."""
+    checks = (check for check in real.checkers if isinstance(check, NetworkCheck) and not _accepts_silence(check))
+    return any(check.connect.target.address == address for check in checks)
 
 
 def _uselessness(check: Checker, real: RealServer) -> tuple[str, str, str, Severity] | None:
@@ -140,8 +144,8 @@ def _uselessness(check: Checker, real: RealServer) -> tuple[str, str, str, Sever
         message = f"{BY_CLASS[type(check)].keyword} has no port to connect to"
         fix = "write `connect_port` with the port of the service"
         return message, "it always fails, so the real server gets no clients", fix, Severity.WARNING
-    if isinstance(check, UdpCheck) and check.require_reply is None:
-        if _is_pinged(real, check.connect.target.address):
+    if _accepts_silence(check):
+        if _must_answer(real, check.connect.target.address):
             return None
         message = "UDP_CHECK without `require_reply` succeeds if the server does not answer"
         fix = "write a `payload` that the service answers, and `require_reply`"

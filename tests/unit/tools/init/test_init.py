@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+from ipaddress import ip_interface
 from pathlib import Path
 
 import pytest
@@ -13,9 +14,12 @@ from pyvrrp.config import load
 from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.model.config import Config
 from pyvrrp.model.dhcp import DhcpAddress
+from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.check import against_other
+from pyvrrp.tools.diagnosis.facts import Device, Host
+from pyvrrp.tools.init import options
 from pyvrrp.tools.init.options import Options, choose
 from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
 from tests.unit.cli.helpers.commands import COMMAND, VIP, in_namespace, init, run
@@ -233,6 +237,34 @@ def test_the_present_router_may_keep_the_vip_until_the_start(tmp_path: Path) -> 
     assert re.findall("(?m)^status .", done.stdout) == ["status 0", "status 1"], done.stderr
     assert "# problem: 192.0.2.1 is this machine's own address on eth0" in done.stdout
     assert "give eth0 another address before you start pyvrrpd" in done.stdout
+
+
+@pytest.mark.parametrize(("vip", "gateway"), [("192.0.2.10/24", "10.0.0.1/24"), ("fd00::10/64", "fd01::1/64")])
+@pytest.mark.parametrize("holder", ["eth1", "vrrp.10"])
+@pytest.mark.parametrize("has_own_address", [True, False])
+def test_a_running_master_finds_the_interface_of_its_gateway(
+    monkeypatch: pytest.MonkeyPatch, vip: str, gateway: str, holder: str, has_own_address: bool
+) -> None:
+    shared = ip_interface(gateway)
+    addresses = {"eth1": [ip_interface((shared.ip + 1, shared.network.prefixlen))] if has_own_address else []}
+    addresses.setdefault(holder, []).append(shared)
+    devices = [
+        Device(name="lo", loopback=True, addresses=(ip_interface(shared.ip),)),
+        Device(name="eth0", addresses=(ip_interface(vip),)),
+        Device(name="eth1", addresses=tuple(addresses["eth1"])),
+        Device(name="vrrp.10", kind="macvlan", parent="eth1", addresses=tuple(addresses.get("vrrp.10", ()))),
+    ]
+    monkeypatch.setattr(options, "read_network", lambda: Host(devices={device.name: device for device in devices}))
+    monkeypatch.setattr(options, "has_director", lambda: True)
+    server = str(Endpoint(shared.ip + 20, 80))
+    pair = choose(Options(vip=vip, interface="eth0", gateway=gateway, servers=[server]))
+    assert f"{gateway} dev eth1 " in pair.text(100)
+
+
+def test_a_single_file_tracks_its_pool_too(tmp_path: Path) -> None:
+    """Each director may run init itself."""
+    assert init(tmp_path / "a", *VIP, "--server", "192.0.2.21:80").exit_code == 0
+    assert written(tmp_path / "a").track_virtual_servers
 
 
 def test_questions(tmp_path: Path) -> None:

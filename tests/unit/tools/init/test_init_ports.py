@@ -20,6 +20,8 @@ DNS_UDP = "UDP DNS_CHECK fail_open"
 DNS_TCP = "TCP DNS_CHECK inhibit fail_open"
 OTHER_UDP = "UDP UDP_CHECK PING_CHECK"
 OTHER_TCP = "TCP TCP_CHECK inhibit"
+HTTPS = "TCP SSL_GET inhibit"
+HTTP3 = "UDP UDP_CHECK SSL_GET"
 
 
 def write(folder: Path, arguments: str) -> tuple[str, str]:
@@ -63,6 +65,16 @@ def summary(pool: VirtualServer) -> str:
         ("192.0.2.21:514/udp", [OTHER_UDP]),
         ("[fd00::21]:5140/UDP", [OTHER_UDP]),
         ("192.0.2.21:443/udp", [OTHER_UDP]),
+        ("192.0.2.21:443 --server 192.0.2.21:443/udp", [HTTPS, HTTP3]),
+        ("[fd00::21]:8443/udp --server [fd00::21]:8443/tcp", [HTTPS, HTTP3]),
+        ("192.0.2.21:9443 --server 192.0.2.21:9443/udp --virtualhost shop.example", [HTTPS, HTTP3]),
+        ("192.0.2.21:443 --server 192.0.2.22:443 --server 192.0.2.22:443/udp", [HTTPS, HTTP3]),
+        ("192.0.2.21:443 --server 192.0.2.21:443/udp --server 192.0.2.23:443/udp", [HTTPS, OTHER_UDP]),
+        ("192.0.2.21:443 --server 192.0.2.23:443/udp", [HTTPS, OTHER_UDP]),
+        ("10.0.0.21:443 --server 10.0.0.21:1194/udp --port 443 --port 443", [HTTPS, OTHER_UDP]),
+        ("192.0.2.21:443 --server 192.0.2.21:8443/udp", [HTTPS, OTHER_UDP]),
+        ("192.0.2.21:514/tcp --server 192.0.2.21:514/udp", [OTHER_TCP, OTHER_UDP]),
+        ("192.0.2.21:53/tcp --server 192.0.2.21:53/udp", [DNS_TCP, DNS_UDP]),
         ("192.0.2.21:21/udp", [OTHER_UDP]),
         ("192.0.2.21:80 --server 192.0.2.22:80/tcp", ["TCP HTTP_GET inhibit"]),
         ("10.0.0.21:5000 --port 5432", [OTHER_TCP]),
@@ -92,6 +104,10 @@ def test_virtual_servers(tmp_path: Path, arguments: str, expected: list[str]) ->
         ("192.0.2.21:514/tcp", "UDP", False),
         ("192.0.2.21:514/udp", "must allow ping", True),
         ("192.0.2.21:514/udp", "sends a datagram", True),
+        ("192.0.2.21:443 --server 192.0.2.21:443/udp", "taken for HTTP/3 on 192.0.2.21,", True),
+        ("192.0.2.21:443 --server 192.0.2.21:443/udp", "must allow ping", False),
+        ("192.0.2.21:443 --server 192.0.2.21:443/udp", "The ports", False),
+        ("192.0.2.21:443 --server 192.0.2.23:443/udp", "HTTP/3", False),
         ("192.0.2.21:3306", "max_connect_errors", True),
         ("10.0.0.21:3306 --port 3307", "max_connect_errors", True),
         ("192.0.2.21:21", "ports from 1024", True),
@@ -103,6 +119,16 @@ def test_virtual_servers(tmp_path: Path, arguments: str, expected: list[str]) ->
 def test_hints(tmp_path: Path, arguments: str, hint: str, is_printed: bool) -> None:
     _, said = write(tmp_path, arguments)
     assert (hint in said) is is_printed
+
+
+@pytest.mark.parametrize("site", ["", "--virtualhost shop.example"])
+@pytest.mark.parametrize("udp_port", [30443, 31443])
+def test_http3_has_the_check_of_its_site(tmp_path: Path, site: str, udp_port: int) -> None:
+    text, _ = write(tmp_path, f"10.0.0.21:30443 --server 10.0.0.21:{udp_port}/udp --port 443 {site}")
+    tcp, udp = pools(text)
+    assert udp.real_servers[0].endpoint.port == udp_port
+    assert udp.real_servers[0].checkers[1:] == tcp.real_servers[0].checkers
+    assert not examine(text, HOST, [useless_checks])
 
 
 def test_both_blocks_for_dns_show_the_same_query(tmp_path: Path) -> None:
