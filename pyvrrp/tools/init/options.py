@@ -208,7 +208,7 @@ def choose_pools(options: Options, vip: Interface) -> list[Pool]:
     except ValueError as error:
         raise typer.BadParameter(str(error), param_hint="--port") from error
     method = options.method or _usual_method(servers, vip)
-    pools = []
+    pools: list[Pool] = []
     for group in groups:
         members = {
             text: (server, protocol)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TypeGuard, Final, NamedTuple
+from typing import Final, NamedTuple, TypeGuard
 
 from pyvrrp.config.language.arguments import read_host
 from pyvrrp.config.language.source import Line

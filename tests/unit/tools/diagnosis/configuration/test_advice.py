@@ -257,10 +257,11 @@ def test_a_udp_check_without_require_reply() -> None:
     assert (line, severity) == (10, Severity.NOTICE)
     assert "does not answer" in message
     assert advice(virtual_server(check="UDP_CHECK {\nrequire_reply\n}")) == []
+    assert advice(virtual_server(check="UDP_CHECK {\nretry 1\n}\nTCP_CHECK {\nretry 1\n}")) == []
 
 
 def test_each_udp_check_is_named_once_at_its_own_line() -> None:
-    silent, strict = "UDP_CHECK { # here\nretry 1\n}\n", "UDP_CHECK {\nrequire_reply\n}\n"
+    silent, strict = "UDP_CHECK { # here\nretry 1\n}\n", "UDP_CHECK {\nrequire_reply\nconnect_ip 10.0.0.9\n}\n"
     pools = [
         ("10.0.0.1 53", {"10.0.0.2 53": strict, "10.0.0.2 54": silent, "10.0.0.2 55": silent, "10.0.0.3": silent}),
         ("10.0.0.1 54", {"10.0.0.2 53": silent + strict, "10.0.0.3 53": silent + silent.replace("1", "2")}),
