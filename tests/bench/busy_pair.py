@@ -12,6 +12,7 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from tests.bench.clients import BATCH, Clients
+from tests.faults.sites import OUR_KEYWORDS
 from tests.kernel.helpers.init_bed import InitBed
 from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, public
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, Daemon
@@ -25,7 +26,7 @@ OPEN = 16 * BATCH
 def for_keepalived(text: str) -> str:
     """Replace the keywords that only pyvrrp has by the kernel's sync daemon."""
     text = re.sub(r"auth_hmac \{[^}]*\}", "", text)
-    text = re.sub(r"(keep_connections|reset_broken_\w+|share_drains|track_virtual_servers|track_gateway).*", "", text)
+    text = OUR_KEYWORDS.sub("", text)
     return f"global_defs {{\n    lvs_sync_daemon eth0 inst main\n}}\n{text}"
 
 

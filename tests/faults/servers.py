@@ -67,7 +67,7 @@ def start_pyvrrp(bed: InitBed, stack: ExitStack) -> Drain:
 
 
 def start_keepalived(bed: InitBed, stack: ExitStack, *, defaults: bool) -> Drain:
-    left_out = "keep_connections" + ("|inhibit_on_failure" if defaults else "")
+    left_out = "keep_connections|redispatch" + ("|inhibit_on_failure" if defaults else "")
     text = re.sub(rf" *({left_out}).*\n", "", bed.files["d1"])
     if defaults:
         text = text.replace("lb_algo wrr", "lb_algo wlc")

@@ -34,7 +34,7 @@ http {{ access_log off; client_header_timeout 1h; keepalive_timeout 1h; server {
 """
 CONNTRACK_MAX = 512
 OUR_KEYWORDS = re.compile(
-    r"^ *(keep_connections|reset_broken_connections|share_drains|track_virtual_servers|track_gateway)\b.*\n",
+    r"^ *(keep_connections|reset_broken_connections|share_drains|track_virtual_servers|track_gateway|redispatch)\b.*\n",
     re.MULTILINE,
 )
 """The lines of `pyvrrp init --password --server` that keepalived does not know."""

@@ -54,6 +54,8 @@ def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
         yield from virtual_servers.lost_quorums(case)
         yield from expiry_sysctls.dead_servers(case)
         yield from server_failures.refused_clients(case)
+        yield from server_failures.useless_redispatch(case)
+        yield from server_failures.slow_redispatch(case)
         yield from server_failures.slow_pool_tracking(case)
         yield from virtual_servers.useless_checks(case)
         yield from virtual_servers.calls_of_one_proxy(case)

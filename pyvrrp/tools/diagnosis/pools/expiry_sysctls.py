@@ -15,6 +15,7 @@ from pyvrrp.config.lvs.blocks import service_name
 from pyvrrp.core.lvs.failed_servers import GONE, WITHOUT_WEIGHT, staying_clients
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import Protocol, VirtualServer
+from pyvrrp.model.redispatch import is_probed
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.findings.finding import SYSCTL_FILE, edit, finding, set_sysctls
@@ -64,6 +65,21 @@ def tcp_expiry(case: Case) -> Iterator[ConfigProblem]:
         if case.host.sysctls.get("net/ipv4/vs/conn_reuse_mode") == 0:
             hint += ". Some versions of Linux 4 and 5 do not do that while conn_reuse_mode is 0, as it is here"
         yield finding(_CHECK, "expire_nodest_conn is off", effect, _enable_command(case, GONE), Severity.NOTICE, hint)
+    elif not _served_locally(case, pools):
+        yield from _missing_for_redispatch(case, pools, effect)
+
+
+def _missing_for_redispatch(case: Case, pools: Sequence[VirtualServer], effect: str) -> Iterator[ConfigProblem]:
+    """`redispatch` needs the setting for clients that already wait, but it would harm some of these pools."""
+    probed, harmed = list(filter(is_probed, pools)), _without_inhibit(pools)
+    if probed and harmed:
+        message = f"expire_nodest_conn is off, but redispatch in {_names(probed)} needs it"
+        hint = (
+            f"first add inhibit_on_failure to {_names(harmed)}, and run pyvrrp doctor again."
+            " Otherwise the setting breaks the open TCP connections of a server whenever its health check fails"
+        )
+        place = case.place(harmed[0])
+        yield finding(_CHECK, message, effect, edit(place.file, place.line), Severity.NOTICE, hint)
 
 
 def _helps(case: Case, pools: Sequence[VirtualServer]) -> bool:

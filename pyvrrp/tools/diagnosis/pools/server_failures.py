@@ -9,10 +9,19 @@ from pyvrrp.config.lvs.check_times import failure_time
 from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import VirtualServer
+from pyvrrp.model.redispatch import (
+    PROBE_INTERVAL,
+    PROBES_PER_SECOND,
+    client_target,
+    count_probed_servers,
+    is_probed,
+    probe_interval,
+    why_not_withholding,
+)
 from pyvrrp.model.schedulers import WITH_FALLBACK, forced_flags, refuses_at_weight_zero
 from pyvrrp.model.tracked_pools import KEYWORD
 from pyvrrp.sentences import listing
-from pyvrrp.time_units import MINUTE, SECOND, Micros
+from pyvrrp.time_units import MINUTE, SECOND, Micros, format_seconds
 from pyvrrp.tools.diagnosis.case import Case
 
 
@@ -44,6 +53,38 @@ def _zero_weights(virtual: VirtualServer) -> Iterator[tuple[str, str]]:
     unused = [place for place, real in virtual.real_servers.places() if not (real.weight or real.tracked_checks)]
     if 0 < len(unused) < len(virtual.real_servers) and not forced_flags(scheduler, virtual):
         yield "weight 0", f"{scheduler} can choose a server with weight 0: {listing(unused, short=True)}"
+
+
+def useless_redispatch(case: Case) -> Iterator[ConfigProblem]:
+    """Finds pools whose real servers are not probed, although they have `redispatch`."""
+    for virtual in case.config.virtual_servers:
+        if not virtual.redispatch:
+            continue
+        line, effect = case.line(virtual, "redispatch"), "a failed server gets clients until its checks take it out"
+        if (reason := why_not_withholding(virtual)) is not None:
+            message = f"redispatch has no effect, because {reason}"
+            if len(virtual.real_servers) < 2:  # `pyvrrp server` can remove all others for a while
+                yield case.problem(line, message, effect, "add a real server, or delete this line", Severity.NOTICE)
+            else:
+                yield case.problem(line, message, effect, "delete this line", minor=True)
+        elif any(client_target(virtual, real) is None for real in virtual.real_servers.kinds()):
+            message = "redispatch does not probe a real server whose clients arrive at several ports"
+            yield case.problem(line, message, effect, "write one virtual server for each port", minor=True)
+
+
+def slow_redispatch(case: Case) -> Iterator[ConfigProblem]:
+    """Yields one notice if the limit for all probes makes their interval longer."""
+    servers = count_probed_servers(case.config.virtual_servers)
+    if (interval := probe_interval(servers)) <= PROBE_INTERVAL:
+        return
+    message = (
+        f"redispatch probes each of {servers} real servers only every {format_seconds(interval)} s instead of"
+        f" {format_seconds(PROBE_INTERVAL)} s, because all pools share {PROBES_PER_SECOND} probes a second"
+    )
+    effect = "a failed server gets new clients for longer"
+    fix = "keep redispatch only in the pools that need it most"
+    first = next(filter(is_probed, case.config.virtual_servers))
+    yield case.problem(case.line(first, "redispatch"), message, effect, fix, Severity.NOTICE)
 
 
 def slow_pool_tracking(case: Case) -> Iterator[ConfigProblem]:

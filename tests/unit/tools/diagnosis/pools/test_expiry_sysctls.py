@@ -95,6 +95,18 @@ def test_it_harms_pools_without_inhibit(name: str) -> None:
     assert "inhibit_on_failure is missing" in notice.message
 
 
+def test_redispatch_needs_it() -> None:
+    assert [notice.command for notice in notices(pool(f"redispatch\n{INHIBIT}"), 0)] == [ENABLE]
+    (notice,) = notices(pool(f"redispatch\n{INHIBIT}") + pool(name="192.0.2.11 80"), 0)
+    assert notice.message == "expire_nodest_conn is off, but redispatch in [192.0.2.10]:tcp:80 needs it"
+    assert "first add inhibit_on_failure to [192.0.2.11]:tcp:80" in str(notice.suggestion)
+    assert "sysctl" not in str(notice.command)
+
+
+def test_redispatch_is_no_reason_for_it_on_a_real_server() -> None:
+    assert notices(pool("redispatch", servers="192.0.2.1 192.0.2.2"), 0) == ()
+
+
 @pytest.mark.parametrize("name", LOCAL)
 def test_it_harms_a_director_that_is_a_real_server(name: str) -> None:
     assert notices(LOCAL[name], 0) == ()
