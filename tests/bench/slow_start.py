@@ -18,6 +18,7 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Final
 
+from tests.faults.sites import OUR_KEYWORDS
 from tests.kernel.helpers.cold_traffic import CAPACITY, SERVED, Pace, RequestQueue
 from tests.kernel.helpers.init_bed import GATEWAY, InitBed, WebServers
 from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, private
@@ -68,6 +69,7 @@ class SlowServersBed(InitBed):
         else:
             pool = "virtual_server " + self.files["d1"].partition("\nvirtual_server ")[2]
             text = pool.replace("protocol TCP", f"protocol TCP\n{option}")
+            text = OUR_KEYWORDS.sub("", text) if program == KEEPALIVED else text
             self.daemons["d1"] = Daemon(program, director, self.directory, text)
         self.until(lambda: self.ask() != "-", what="a client is served")
 

@@ -142,7 +142,7 @@ def test_a_script_replaces_a_tracked_unit(directors: Directors, bus: Bus, tmp_pa
     ("vip", "options"),
     [
         (IPV4, "--server 192.0.2.11:443 --preempt --service haproxy"),
-        (IPV4, "--server 192.0.2.11:53"),
+        (IPV4, "--server 192.0.2.11:53 --server 192.0.2.12:53"),
         (IPV4, "--server 10.0.0.11:25 --method TUN"),
         (IPV6, "--server '[2001:db8::11]:5432'"),
     ],

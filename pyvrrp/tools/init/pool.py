@@ -16,6 +16,7 @@ from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host, Service
+from pyvrrp.tools.diagnosis.pools.pool_packets import FTP_PORT
 from pyvrrp.tools.diagnosis.pools.real_server import real_server
 from pyvrrp.tools.init.port_groups import service_of
 from pyvrrp.tools.init.ports import HTTP_PORTS, HTTPS_PORTS, Profile, find_profile, web_profile
@@ -137,8 +138,14 @@ class Pool:
         elif protocol is Protocol.TCP:
             yield "    inhibit_on_failure", "open connections stay on a failed server."
             yield "", 'Remove this for a check such as "is primary"'
+        if self._can_redispatch(protocol):
+            yield "    redispatch", "new clients avoid a failed server within a second"
         if self.profile.fail_open:
             yield "    fail_open", "if all servers fail their checks, they still get clients"
+
+    def _can_redispatch(self, protocol: Protocol) -> bool:
+        has_ftp = self.profile.has_data_connections or FTP_PORT in self.server_ports
+        return protocol is Protocol.TCP and len(self.servers) > 1 and not has_ftp
 
     def _site_server(self, server: Endpoint) -> Endpoint | None:
         """The HTTPS server on the machine of an HTTP/3 server. None for other servers, such as those of a VPN."""

@@ -9,6 +9,7 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.model.checkers import BY_CLASS
 from pyvrrp.model.lvs import VirtualServer
+from pyvrrp.model.redispatch import why_not_withholding
 from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.pools.virtual_servers import useless_checks
 from tests.unit.cli.helpers.commands import VIP, init
@@ -151,3 +152,23 @@ def test_a_udp_check_is_enough_beside_a_ping_of_the_same_machine(tmp_path: Path)
     pings_a_router = text.replace("PING_CHECK {", "PING_CHECK {\nconnect_ip 192.0.2.254")
     (notice,) = examine(pings_a_router, HOST, [useless_checks])
     assert notice.effect == "a server that is switched off counts as up"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("arguments", "expected"),
+    [
+        ("192.0.2.21:80 --server 192.0.2.22:80", [True]),
+        ("[fd00::21]:5432 --server [fd00::22]:5432 --method TUN", [True]),
+        ("192.0.2.21:53 --server 192.0.2.22:53", [False, True]),
+        ("192.0.2.21:80", [False]),
+        ("192.0.2.21:514/udp --server 192.0.2.22:514/udp", [False]),
+        ("192.0.2.21:21 --server 192.0.2.22:21", [False]),
+        ("10.0.0.21:21 --server 10.0.0.22:21 --port 80", [False]),
+        ("10.0.0.21:2121 --server 10.0.0.22:2121 --port 21", [False]),
+    ],
+)
+def test_redispatch_is_written_wherever_it_works(tmp_path: Path, arguments: str, expected: list[bool]) -> None:
+    found = pools(write(tmp_path, arguments)[0])
+    assert [pool.redispatch for pool in found] == expected
+    assert [why_not_withholding(pool) is None for pool in found] == expected
