@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 PACKAGE: Final = Path(__file__).parent
-OLDEST_SUPPORTED: Final = "0.15.0"
+OLDEST_SUPPORTED: Final = "0.16.0"
 """The oldest release whose running daemon this one can change or replace, and to which it can return."""
 _SHORT_HASH: Final = 8
 _GIT_TIMEOUT_SECONDS: Final = 10

@@ -34,6 +34,7 @@ VERSIONS = {
     "585b7c90": "0.13.0",
     "d224d33a": "0.14.0",
     "8075d320": "0.15.0",
+    "811002c4": "0.16.0",
 }
 """The version of each commit, from the oldest."""
 LAST_RELEASE = list(VERSIONS)[-1]

@@ -84,10 +84,7 @@ class Ping:
 PING: Final = b"ping"
 """Its frame. It names no module, so that a supervisor of a later release can send it, too."""
 FORMER_PING: Final = b"cpyvrrp.daemon.channel\nPing\n)\x81."
-"""The same order for the processes of the program before this one, as 0.15.0 sends and expects it."""
-_FORMER_HELPER_PING: Final = b"pyvrrp.daemon.processes.messages\x94\x8c\x04Ping"
-"""A part of the pickled Ping that 0.15.0 sends to our helpers after a downgrade."""
-_PING_BYTES: Final = 64
+"""The same order, which 0.16.0 sends to our processes after a downgrade. We only accept it."""
 
 
 @frozen
@@ -318,7 +315,7 @@ def order_frame(order: Order) -> bytes:
 
 
 def read_order(frame: bytes) -> Order:
-    if frame in (PING, FORMER_PING) or _FORMER_HELPER_PING in frame[:_PING_BYTES]:
+    if frame in (PING, FORMER_PING):
         return Ping()
     order = pickle.loads(frame)
     assert isinstance(order, Order)

@@ -32,8 +32,8 @@ from pyvrrp.site.tracked_programs import Target, TrackedPrograms
 DHCP_PORTS: Final = frozenset(("udp", port) for port in (67, 68, 546, 547))
 """DHCP clients send broadcasts, so a wildcard socket serves no VIP. Often only one of two DNS servers has it."""
 _DNS_AND_WEB_PORTS: Final = frozenset({53, 80, 443})
-_DAEMON: Final = r"(?:pyvrrp|keepalived)[^\0]*\0|.*\bpyvrrp\.(?:daemon|workers|exporters|extensions)\."
-"""The name and the command line of a process of this daemon. Those of 0.15.0 run modules of `daemon`."""
+_DAEMON: Final = r"(?:pyvrrp|keepalived)[^\0]*\0|.*\bpyvrrp\.(?:workers|exporters|extensions)\."
+"""The name and the command line of a process of this daemon."""
 
 
 class Origin(Enum):

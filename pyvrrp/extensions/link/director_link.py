@@ -35,7 +35,7 @@ _LENGTH: Final = 4
 _MAX_FRAME_BYTES: Final = (1 << 20) - 1
 """Maximum length of a frame in bytes."""
 _MARK: Final = b"bigmore"
-"""Ends the random bytes of a backup. Without it, a master of 0.15.0 sends neither messages nor all connections."""
+"""Ends the random bytes of a backup. A master of 0.16.0 refuses a backup without it. We only send it."""
 _OTHER_VERSION: Final = "it has another version of pyvrrp; use the same one on all directors"
 _MESSAGES: Final = bytes((Kind.MESSAGE,))
 _MESSAGE_INTERVAL_SECONDS: Final = 0.01
@@ -117,8 +117,6 @@ class DirectorLink:
             raise RefusedError(f"it does not have our key {keys.active} of auth_hmac")
         elif not self.is_root:
             raise RefusedError(_UNPRIVILEGED)
-        if not both.endswith(_MARK):
-            raise RefusedError(_OTHER_VERSION)
         self._writer.write(bytes((number if self.is_known else 0,)))
         self.is_master = True
         self.send(_MESSAGES)

@@ -17,7 +17,6 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp import __version__
 from pyvrrp.kernel.process.child import given_up
 from pyvrrp.runtime.own_program import VARIABLE, memory_file
 from pyvrrp.version import OLDEST_SUPPORTED, is_too_old
@@ -80,8 +79,7 @@ def execute(
     inherited = [descriptor, *(int(str(worker["descriptor"])) for worker in workers)]
     before = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
-        # Without the version, 0.15.0 would take this program for a much older one, and end its FIFO readers.
-        state = {"workers": list(workers), "previous": previous, "given_up": list(given_up), "version": __version__}
+        state = {"workers": list(workers), "previous": previous, "given_up": list(given_up)}
         os.write(descriptor, json.dumps(state).encode())
         os.lseek(descriptor, 0, os.SEEK_SET)
         for fd in inherited:

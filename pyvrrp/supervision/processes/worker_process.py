@@ -19,7 +19,6 @@ from pyvrrp.model.config import Config
 from pyvrrp.runtime.channel import Channel
 from pyvrrp.runtime.exit_status import ExitStatus
 from pyvrrp.runtime.messages import (
-    FORMER_PING,
     HAND_OVER,
     LEAVE,
     Body,
@@ -372,7 +371,7 @@ class WorkerProcess:
             self._ping_at = now + _FREEZE_AGAIN
             self._channel.send(HAND_OVER)
         elif self.phase >= Phase.STARTING:
-            self._channel.send(FORMER_PING if self.is_former else order_frame(Ping()))
+            self._channel.send(order_frame(Ping()))
         if self._traits.advertises and self.phase >= Phase.WORKING and self._stall_poll_at is None:
             self._stall_poll_at = now + _STALL_AFTER
         return None

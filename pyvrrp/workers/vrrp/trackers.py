@@ -209,8 +209,7 @@ class Trackers:
         }
         for name, tracker in known.items():
             if name in tracked:
-                detail = tracker.detail.removesuffix(f": {tracker.stderr}")  # 0.15.0 appends the error line
-                self._report(kind, name, tracker.state == up, detail)
+                self._report(kind, name, tracker.state == up, tracker.detail)
         return {name: (tracker.state == up, tracker.number or 0) for name, tracker in known.items()}
 
     def _run_scripts(self, scripts: Sequence[VrrpScript], results: Mapping[str, tuple[bool, int]]) -> None:

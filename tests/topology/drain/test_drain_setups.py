@@ -13,7 +13,7 @@ import pytest
 
 from pyvrrp.reachability.neighborhood import Neighborhood
 from tests.releases import LAST_VERSION
-from tests.topology.helpers.commands import SIGNATURE, add_release
+from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.drains import Pair, ended, is_reset, traces
 from tests.topology.helpers.echo import PORT, TIMEOUT, works
 from tests.topology.helpers.lab import PREFIXES, VIP, Lab
@@ -241,7 +241,7 @@ def test_the_old_master_answers_arp_for_a_local_range(pair: Pair, lab: Lab, stac
 @pytest.mark.normal_priority
 def test_both_directions_with_the_last_release(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     add_release(LAST_VERSION, lab.directory, monkeypatch)
-    echo = pair.start(f"preempt_delay 1\n{SIGNATURE}", program=LAST_VERSION)
+    echo = pair.start("preempt_delay 1", program=LAST_VERSION)
     for word, old, new in (("failover", "d1", "d2"), ("resume", "d2", "d1")):
         connection = echo.connect(old)
         command = pair.command(word, "--drain", "5m")

@@ -12,7 +12,7 @@ import pytest
 from pyvrrp import api
 from pyvrrp.time_units import SECOND
 from tests.releases import LAST_VERSION
-from tests.topology.helpers.commands import SIGNATURE, add_release
+from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.lab import CALM, Lab, instance
 
@@ -24,7 +24,7 @@ PROMOTION = 'notify_master "/bin/true pg_ctl promote"'
 
 def start_pair(lab: Lab, master: str, backup: str, *, of_backup: str = "") -> str:
     """Returns the socket of the master."""
-    link = "keep_connections\n" + (SIGNATURE if master != backup else "")
+    link = "keep_connections\n"
     lab.start("d1", master, instance(priority=150, interval=CALM, more=link))
     lab.start("d2", backup, instance(interval=CALM, more=link + of_backup))
     lab.until_master("d1")

@@ -19,7 +19,7 @@ from pyvrrp.cli.failover import failover, resume, try_failover
 from pyvrrp.observe.control import read_status
 from pyvrrp.time_units import SECOND
 from tests.releases import LAST_VERSION
-from tests.topology.helpers.commands import SIGNATURE, add_release
+from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, crash, pyvrrp
 from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
 from tests.topology.helpers.listeners import Listeners
@@ -356,7 +356,7 @@ def test_the_other_director_runs_the_last_release(
     add_release(LAST_VERSION, lab.directory, monkeypatch)
     for host in lab.hosts.values():
         listeners.tcp(host, 80, address=VIP)
-    link = f"keep_connections\n{SIGNATURE}"
+    link = "keep_connections"
     start(lab, calm(150, link), calm(100, link), LAST_VERSION)
     until_connected(lab)
     assert run()[0] == 0

@@ -18,7 +18,7 @@ from pyvrrp.observe.summary import summarize
 from pyvrrp.time_units import SECOND
 from tests.releases import LAST_VERSION
 from tests.topology.helpers import ufw
-from tests.topology.helpers.commands import SIGNATURE, add_release
+from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.fake_systemd import Systemd, bus
 from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance
@@ -310,7 +310,7 @@ def test_a_pair_with_the_last_release_gets_no_alarm(
 ) -> None:
     """Neither director forwards IPv6."""
     add_release(LAST_VERSION, lab.directory, monkeypatch)
-    start(lab, f"keep_connections\n{SIGNATURE}{TWO_SIDES}", programs=programs)
+    start(lab, f"keep_connections\n{TWO_SIDES}", programs=programs)
     for host in lab.hosts.values():
         host.set_sysctls(f"{FORWARD_6}=0")
     lab.until(lambda: outlook(lab) is Outlook.SERVED, lasting=4, what="d2 would take over")

@@ -59,7 +59,7 @@ def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 SIGNATURE = f"auth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n}}\n"
-"""A mixed pair needs these lines, because a master refuses the unsigned link of a backup of 0.15.0."""
+"""Lines of an instance that signs its advertisements and its link."""
 
 
 def add_release(version: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -14,7 +14,7 @@ import pytest
 from pyvrrp import api
 from pyvrrp.cli.entry import main
 from pyvrrp.observe.codec import to_json
-from pyvrrp.observe.control import done_line, error_line, read_request, status_line
+from pyvrrp.observe.control import done_line, error_line, status_line
 from pyvrrp.reload_plan.plan import ReloadReport
 from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, MASTER, serving
 
@@ -43,7 +43,7 @@ CHANGES = [
 @pytest.fixture
 def daemon(tmp_path: Path) -> Iterator[SimpleNamespace]:
     """It refuses all commands except the plan of a reload."""
-    daemon = SimpleNamespace(path=str(tmp_path / "1.sock"), version="0.14.0", commands=[])
+    daemon = SimpleNamespace(path=str(tmp_path / "1.sock"), version="0.15.0", commands=[])
 
     def respond(line: bytes) -> bytes:
         request = json.loads(line)
@@ -74,13 +74,13 @@ def run(daemon: SimpleNamespace, monkeypatch: pytest.MonkeyPatch) -> Callable[[s
 def test_a_command_does_not_change_an_old_daemon(command, daemon, run, capsys) -> None:
     assert (run(command), daemon.commands) == (1, [])
     said = " ".join(capsys.readouterr().err.split())
-    assert "pyvrrpd 0.14.0" in said
+    assert "pyvrrpd 0.15.0" in said
     assert ADVICE in said
 
 
 @pytest.mark.parametrize("command", CHANGES)
 def test_a_command_reaches_the_last_release(command, daemon, run) -> None:
-    daemon.version = "0.15.0"
+    daemon.version = "0.16.0"
     run(command)
     assert daemon.commands
 
@@ -110,10 +110,5 @@ def test_a_function_does_not_change_an_old_daemon(change, daemon) -> None:
 
 
 def test_a_function_that_only_reads_works(daemon) -> None:
-    assert api.status(socket=daemon.path).daemon.version == "0.14.0"
+    assert api.status(socket=daemon.path).daemon.version == "0.15.0"
     assert api.reload(plan=True, socket=daemon.path).applied is None
-
-
-def test_the_daemon_accepts_the_request_of_a_client_of_the_last_release() -> None:
-    request = b'{"version": 1, "request": "%s", "name": "resume", "arguments": {"name": "web"}}'
-    assert read_request(request % b"checked command") == read_request(request % b"command")

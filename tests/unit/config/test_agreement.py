@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pyvrrp.config.agreement import compare_settings, settings_of_instance, settings_of_server
+from pyvrrp.config.agreement import FIRST, compare_settings, settings_of_instance, settings_of_server
 from pyvrrp.config.language.schema import schema
 from tests.unit.config.helpers.keyword_samples import BASE, WITHOUT_EFFECT, config, text
 from tests.unit.config.helpers.keyword_table import known
@@ -31,3 +31,10 @@ def test_a_difference_is_reported(block: str, word: str) -> None:
     assert list(compare_settings(usual, other)), (
         f"describe `{word}` as own or vrrp, or compare it in config/agreement.py"
     )
+
+
+def test_a_later_release_may_leave_out_default_values() -> None:
+    ours = settings("virtual_server", "quorum", "")
+    theirs = {word: value for word, value in ours.items() if word not in FIRST - {"lb_algo", "protocol"}}
+    assert list(compare_settings(ours, theirs)) == []
+    assert list(compare_settings(ours | {"quorum": "2"}, theirs)) == ["quorum is 2 here and 1 there"]

@@ -30,13 +30,7 @@ def test_a_stop_before_the_first_task(role: str, capfd: pytest.CaptureFixture[st
     assert not find_tracebacks(capfd.readouterr().err)
 
 
-HELPER_PING_OF_0_15 = (
-    b"\x80\x05\x953\x00\x00\x00\x00\x00\x00\x00"
-    b"\x8c pyvrrp.daemon.processes.messages\x94\x8c\x04Ping\x94\x93\x94)\x81\x94]\x94b."
-)
-
-
-@pytest.mark.parametrize("frame", [b"ping", FORMER_PING, HELPER_PING_OF_0_15])
+@pytest.mark.parametrize("frame", [b"ping", FORMER_PING])
 def test_the_ping_of_another_release_imports_nothing(frame: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
     """A helper runs as nobody, who may not be allowed to read Python's files."""
     monkeypatch.setattr(messages, "pickle", None)
@@ -48,7 +42,7 @@ def test_former_processes_get_a_ping_that_they_can_read(role: str) -> None:
     process = WorkerProcess(Mock(role=role), NO_TASK)
     process._channel = channel = Mock()
     process.poll(process._ping_at, late=0)
-    channel.send.assert_called_once_with(FORMER_PING)
+    channel.send.assert_called_once_with(b"ping")
 
 
 def test_a_line_in_the_format_of_another_release_is_ignored() -> None:

@@ -47,7 +47,7 @@ class _Query:
     unless_last: bool = False
     """Whether it asks for `_Reply.why_last`."""
     is_plain: bool = False
-    """Whether that is for a plain `drain`. Release 0.15.0 answers as for `--unless-last`."""
+    """Whether that is for a plain `drain`."""
 
 
 @frozen

@@ -55,7 +55,7 @@ class Report:
     in_fault: frozenset[bytes] = frozenset()
     """The VIPs that it cannot take over."""
     released: frozenset[tuple[bytes, Micros]] = frozenset()
-    """The VIPs that it has given up recently, and when, by its own clock. Release 0.15.0 does not send them."""
+    """The VIPs that it has given up recently, and when, by its own clock."""
     is_testing: bool = False
 
     def encode(self, number: int) -> str:
@@ -74,7 +74,7 @@ class Report:
                 held=frozenset(map(bytes.fromhex, fields["held"])),
                 listed=frozenset(map(bytes.fromhex, fields["listed"])),
                 in_fault=frozenset(map(bytes.fromhex, fields["in_fault"])),
-                released=frozenset((bytes.fromhex(vip), at) for vip, at in dict(fields.get("released", {})).items()),
+                released=frozenset((bytes.fromhex(vip), at) for vip, at in dict(fields["released"]).items()),
                 is_testing=bool(fields["is_testing"]),
             )
         except (ValueError, TypeError, KeyError, RecursionError):

@@ -78,12 +78,12 @@ async def test_a_drain_that_begins_during_the_reload(supervisor) -> None:
 
 
 @pytest.mark.parametrize(
-    ("version", "is_refused"), [("0.2.0", True), ("0.14.0", True), ("0.15.0", False), ("1.0", False)]
+    ("version", "is_refused"), [("0.2.0", True), ("0.15.0", True), ("0.16.0", False), ("1.0", False)]
 )
 def test_a_program_that_is_too_old_cannot_take_over(version, is_refused) -> None:
     program = [sys.executable, "-c", f"import sys; sys.stderr.write('pyvrrpd {version} (commit 1a2b3c4d)')"]
     reason = new_program.test_command(program)
     if is_refused:
-        assert f"is version {version}, but only 0.15.0 or later can take over. Run systemctl restart pyvrrp" in reason
+        assert f"is version {version}, but only 0.16.0 or later can take over. Run systemctl restart pyvrrp" in reason
     else:
         assert reason is None

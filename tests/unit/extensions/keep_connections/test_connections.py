@@ -237,13 +237,13 @@ async def test_messages_cannot_keep_a_director_busy(monkeypatch: pytest.MonkeyPa
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def test_a_backup_without_the_mark_is_refused() -> None:
+async def test_a_backup_of_a_later_release_needs_no_mark() -> None:
     async with Pair() as pair:
         admitting = asyncio.create_task(pair.master.admit(NONE))
         await pair.reader.readexactly(24)
         pair.writer.write(bytes(1 + 16 + 32))  # no key, not MASTER before, random bytes, no proof
-        with pytest.raises(RefusedError, match="another version of pyvrrp"):
-            await admitting
+        await admitting
+        assert pair.master.is_master
 
 
 def test_the_supervisor_passes_messages_on() -> None:
@@ -842,9 +842,9 @@ def test_a_master_ends_without_a_traceback(caplog: pytest.LogCaptureFixture) -> 
 
 
 READ_AS_THE_HELPER = """import json, sys
-from pyvrrp.daemon.connections.place import DirectorPlace
+from pyvrrp.extensions.link.helper_settings import HelperSettings
 from pyvrrp.observe.codec import from_json
-print(from_json(DirectorPlace, json.load(sys.stdin), lenient=True).is_balancer)
+print(from_json(HelperSettings, json.load(sys.stdin), lenient=True).is_balancer)
 """
 
 

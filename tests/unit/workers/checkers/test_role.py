@@ -356,7 +356,7 @@ async def test_a_new_worker_takes_over_states_and_table(backends: list[Backend])
 
 
 async def test_only_a_handover_has_the_arguments_of_scripts(backends: list[Backend]) -> None:
-    """The next worker, also one of 0.15.0, finds the state of each check by them."""
+    """The next worker finds the state of each check by them."""
 
     def scripted(*arguments: str) -> Config:
         timing = CheckTiming(warmup=100 * SECOND)

@@ -34,7 +34,7 @@ from pyvrrp.supervision.reload.overrides import renamed_values, with_overrides
 from pyvrrp.supervision.reload.overrides_file import Overrides
 from pyvrrp.supervision.reload.running_config import Result
 from tests.linear import assert_linear
-from tests.releases import LAST_RELEASE, ROOT, unpack
+from tests.releases import LAST_RELEASE, LAST_VERSION, ROOT, unpack
 from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.samples import Driver
 
@@ -323,13 +323,13 @@ def test_the_release_before_keeps_the_drains_after_a_downgrade(tmp_path: Path) -
     (tmp_path / "pool.conf").write_text(pool())
     program = """
 import pyvrrp.api
-from pyvrrp.daemon.commands.overrides import with_overrides
-from pyvrrp.daemon.reload.overrides_file import Overrides
+from pyvrrp.supervision.reload.overrides import with_overrides
+from pyvrrp.supervision.reload.overrides_file import Overrides
 config = with_overrides(pyvrrp.api.read_config("pool.conf"), Overrides("state").values, lambda *_: None)
 print(pyvrrp.__version__, *(real.endpoint for real in config.virtual_servers[0].real_servers if real.drained))
 """
     output = subprocess.check_output([sys.executable, "-c", program], cwd=unpack(LAST_RELEASE, tmp_path), text=True)
-    assert output == "0.15.0 10.0.0.1:80 10.0.0.2:80\n"
+    assert output == f"{LAST_VERSION} 10.0.0.1:80 10.0.0.2:80\n"
 
 
 KEY = f"auth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n%s\n}}"

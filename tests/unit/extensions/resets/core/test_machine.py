@@ -399,11 +399,6 @@ def test_an_ordinary_failover_is_no_pause(site: ResettingSite) -> None:
     assert (site.b.closed, site.b.probed) == ([], [])
 
 
-def test_a_report_of_release_0_15_is_understood() -> None:
-    text = '{"number": 7, "held": ["c000020a"], "listed": [], "in_fault": [], "is_testing": false}'
-    assert Report.decode(text) == Report(held=ONLY_VIP)
-
-
 def many(count: int) -> list[FourTuple]:
     return [FourTuple((0x0A000000 + number).to_bytes(4), VIP, 40000, 443) for number in range(count)]
 
