@@ -404,6 +404,7 @@ def drain(
     It raises RefusedError and changes nothing if the server is the last one that serves in a pool, unless `force` is
     true. With `unless_last`, it also refuses if the pool has a sorry server, or if the health of the others is unknown.
     A pool with ``lb_algo dh`` needs `force` too, because that scheduler refuses the clients of a drained server.
+    So does FTP with NAT while the sysctl ``expire_nodest_conn`` is on.
     With `share_drains`, this function and `undrain` reach all directors.
     `wait_for_drain` belongs to another kind of drain: that of `failover`.
     """

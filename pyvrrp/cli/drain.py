@@ -77,7 +77,8 @@ def drain(
         print_error(
             f"clients that used {name} return for up to {result['persistence']} s (persistence_timeout)",
             0,
-            "To send their new connections to other servers: sysctl -w net.ipv4.vs.expire_quiescent_template=1",
+            "To send their new connections to other servers, which breaks FTP sessions:"
+            " sysctl -w net.ipv4.vs.expire_quiescent_template=1",
         )
     path = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON).path
     return wait_for_clients(ServerReader(path, name, virtual_server), wait, deadline)

@@ -163,6 +163,8 @@ def set_up(site: ServicesBed, recipe: Recipe) -> None:
     for where, block in later_steps:
         if recipe.is_persistent and "expire_nodest_conn" in block:  # the page says to skip this step
             continue
+        if recipe.heading == "FTP":  # with NAT, it says to leave out this line
+            block = "".join(line for line in block.splitlines(keepends=True) if "expire_nodest_conn" not in line)
         if where == DIRECTORS:
             site.machines.play(where, block)
     if recipe.further_step:

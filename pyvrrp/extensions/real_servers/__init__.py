@@ -6,6 +6,7 @@ lookup               finds the real servers that a command names
 new_servers          finds the virtual servers and the ports for `pyvrrp server add`
 drains               reads and saves which of them are drained
 pools                reads the health of the pools, and says how one fares without a server
+ftp_sessions         says whether weight 0 breaks the transfers of FTP sessions
 orders               turns a command into orders, and puts them into effect
 unless_last          keeps the last server of a pool from a `drain`, on a master and on a backup
 report               reports the clients and the checks of a server, for `--wait`

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.lvs.drain_orders import Subject
 from pyvrrp.core.notes import Level
-from pyvrrp.extensions.real_servers import unless_last
+from pyvrrp.extensions.real_servers import ftp_sessions, unless_last
 from pyvrrp.extensions.real_servers.drains import NotNowError, save, saved
 from pyvrrp.extensions.real_servers.lookup import check_server, find, machine_or_server_name
 from pyvrrp.extensions.real_servers.orders import decide, log_drains, save_and_share
@@ -45,6 +45,20 @@ def _refuse_instance(config: Config, text: str) -> None:
         raise BadRequestError(f"{text} is not a real server. To move its VIPs and keep open connections: {command}")
 
 
+def _refuse_harm(config: Config, server: str, virtual_name: str | None, *, has_unless_last: bool) -> None:
+    """Raise BadRequestError if IPVS would refuse clients because of the weight 0."""
+    servers = list(find(config, server, virtual_name))
+    if cause := why_scheduler_refuses(servers):
+        cure = "Choose another scheduler first"
+    elif cause := ftp_sessions.why_transfers_fail(servers):
+        cure = ftp_sessions.TURN_OFF
+    else:
+        return
+    override = "replace --unless-last with --force" if has_unless_last else "add --force"
+    advice = f"{cure}. To drain the server anyway, {override}"
+    raise BadRequestError(f"cannot drain {server}: {cause}. Nothing was changed. {advice}")
+
+
 async def run(
     running: RunningConfig,
     arguments: Mapping[str, JSON],
@@ -60,10 +74,8 @@ async def run(
     _refuse_instance(running.config, str(arguments.get("server")))
     server, virtual_name = _subject(arguments)
     reals = [real for _, real in check_server(running.config, server, virtual_name)]
-    if not arguments.get("force") and (cause := why_scheduler_refuses(find(running.config, server, virtual_name))):
-        override = "replace --unless-last with --force" if arguments.get("unless-last") else "add --force"
-        advice = f"Choose another scheduler first. To drain the server anyway, {override}"
-        raise BadRequestError(f"cannot drain {server}: {cause}. Nothing was changed. {advice}")
+    if not arguments.get("force"):
+        _refuse_harm(running.config, server, virtual_name, has_unless_last=bool(arguments.get("unless-last")))
     if arguments.get("unless-last"):
         try:
             confirmations = await unless_last.drain(running, shared, server, virtual_name, begins)

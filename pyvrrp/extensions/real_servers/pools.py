@@ -12,6 +12,7 @@ from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
 from pyvrrp.core.lvs.serving import UNPROVEN, health_name, parse_health
 from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.real_servers.drains import saved
+from pyvrrp.extensions.real_servers.ftp_sessions import transfer_warnings
 from pyvrrp.extensions.real_servers.lookup import find
 from pyvrrp.model.checkers import FileCheck, MiscCheck
 from pyvrrp.model.endpoint import Endpoint
@@ -127,6 +128,7 @@ def scheduler_warnings(servers: Iterable[tuple[VirtualServer, Endpoint, int]]) -
     """Describe the harm of weight 0 that no fallback flag prevents. Each server comes with its former weight."""
     warnings: list[str] = []
     for virtual, server, weight in servers:
+        warnings += transfer_warnings(virtual)
         if len(virtual.real_servers) < 2:  # `without_server` reports it
             continue
         name, scheduler = virtual.key.endpoint or virtual.key, virtual.scheduler

@@ -153,8 +153,8 @@ def _pool_steps(pools: Sequence[Pool], vip: Interface) -> Iterator[str]:
     own = read_network().own_addresses
     if any(server.address in own for pool in pools for server in pool.servers):
         return  # on such a director, expire_nodest_conn would break connections at a failover
-    if any(pool.is_persistent for pool in pools):
-        return  # without inhibit_on_failure, it would break them at each failed check
+    if any(pool.profile.has_data_connections and pool.has_tcp for pool in pools):
+        return  # it would break FTP sessions: with NAT at a drain, and otherwise at each failed check
     purpose = "Let clients that are connecting to a dead server reach another one."
     if any(Protocol.UDP in pool.profile.protocols for pool in pools):
         purpose = "Let the clients of a dead server reach another one."

@@ -3,6 +3,7 @@
 expire_nodest_conn has two effects, on all virtual servers of a director. IPVS schedules a repeated SYN again if its
 server has weight 0, which helps pools with inhibit_on_failure. IPVS also forgets the connections of a server that is
 removed from its table, which helps UDP clients, but breaks TCP connections that could have continued.
+The first effect also hits the transfers of FTP sessions with NAT, whose entries exist before their SYN arrives.
 """
 
 from __future__ import annotations
@@ -14,13 +15,14 @@ from typing import Final
 from pyvrrp.config.lvs.blocks import service_name
 from pyvrrp.core.lvs.failed_servers import GONE, WITHOUT_WEIGHT, staying_clients
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.ftp import FTP_PORT, client_ports, has_translated_transfers
 from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.model.redispatch import is_probed
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.findings.finding import SYSCTL_FILE, edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.host.saved_settings import lost_at_boot
-from pyvrrp.tools.diagnosis.pools.frontends import Marks
+from pyvrrp.tools.diagnosis.pools.frontends import Marks, server_ports
 from pyvrrp.tools.diagnosis.pools.pool_udp import ops_loses_answers
 
 _CHECK: Final = "expire-nodest-conn"
@@ -58,6 +60,7 @@ def tcp_expiry(case: Case) -> Iterator[ConfigProblem]:
     if case.host.sysctls.get(GONE):
         yield from _harm_at_failover(case, marks, pools)
         yield from _harm_at_failed_check(case, pools)
+        yield from _harm_at_drain(case, marks, pools)
         if _helps(case, pools):
             yield from lost_at_boot(case, GONE, f"after a reboot, {effect}")
     elif _helps(case, pools):
@@ -65,7 +68,7 @@ def tcp_expiry(case: Case) -> Iterator[ConfigProblem]:
         if case.host.sysctls.get("net/ipv4/vs/conn_reuse_mode") == 0:
             hint += ". Some versions of Linux 4 and 5 do not do that while conn_reuse_mode is 0, as it is here"
         yield finding(_CHECK, "expire_nodest_conn is off", effect, _enable_command(case, GONE), Severity.NOTICE, hint)
-    elif not _served_locally(case, pools):
+    elif not _served_locally(case, pools) and not _ftp_with_nat(case, pools):
         yield from _missing_for_redispatch(case, pools, effect)
 
 
@@ -88,6 +91,7 @@ def _helps(case: Case, pools: Sequence[VirtualServer]) -> bool:
         any(len(pool.real_servers) > 1 or pool.sorry_server is not None for pool in pools)
         and all(real.inhibit_on_failure for pool in pools for real in pool.real_servers.kinds())
         and not _served_locally(case, pools)
+        and not _ftp_with_nat(case, pools)
     )
 
 
@@ -96,6 +100,17 @@ def _harm_at_failover(case: Case, marks: Marks, pools: Sequence[VirtualServer]) 
         return
     message = f"expire_nodest_conn is on, and this director is also a real server of {_names(harmed)}"
     effect = "TCP connections to the other real servers can break at a failover"
+    yield _advise_to_turn_off(case, marks, message, effect)
+
+
+def _harm_at_drain(case: Case, marks: Marks, pools: Sequence[VirtualServer]) -> Iterator[ConfigProblem]:
+    if harmed := _ftp_with_nat(case, pools):
+        message = f"expire_nodest_conn is on, and there is FTP with NAT in {_names(harmed)}"
+        effect = "IPVS refuses the transfers of a drained server's open sessions, so `pyvrrp drain` needs --force"
+        yield _advise_to_turn_off(case, marks, message, effect)
+
+
+def _advise_to_turn_off(case: Case, marks: Marks, message: str, effect: str) -> ConfigProblem:
     command, hint = set_sysctls((GONE, 0)), None
     saved = case.host.saved_sysctls() if case.host.saved_sysctls is not None else ()
     files = [entry.file for entry in saved if entry.pattern == GONE and entry.value != "0"]
@@ -107,7 +122,7 @@ def _harm_at_failover(case: Case, marks: Marks, pools: Sequence[VirtualServer]) 
             hint += ", and run pyvrrp doctor again"
     elif files and files[-1] != SYSCTL_FILE:
         hint = f"also remove the setting from {files[-1]}"
-    yield finding(_CHECK, message, effect, command, Severity.NOTICE, hint)
+    return finding(_CHECK, message, effect, command, Severity.NOTICE, hint)
 
 
 def _harm_at_failed_check(case: Case, pools: Sequence[VirtualServer]) -> Iterator[ConfigProblem]:
@@ -127,6 +142,8 @@ def _cost_for_tcp(case: Case, marks: Marks) -> str:
             f". First add inhibit_on_failure to {_names(harmed)}. Otherwise expire_nodest_conn breaks the open TCP"
             " connections of a server whenever its health check fails"
         )
+    if harmed := _ftp_with_nat(case, pools):
+        text += f". With expire_nodest_conn, a drain breaks the transfers of open FTP sessions in {_names(harmed)}"
     if harmed := _reduced_on_backup(case, pools):
         text += (
             f". With expire_nodest_conn, TCP connections to {_names(harmed)} can break at a failover, because this"
@@ -181,6 +198,15 @@ def _without_inhibit(pools: Sequence[VirtualServer]) -> list[VirtualServer]:
         if any(
             (real.checkers or real.tracked_checks) and not real.inhibit_on_failure for real in pool.real_servers.kinds()
         )
+    ]
+
+
+def _ftp_with_nat(case: Case, pools: Sequence[VirtualServer]) -> list[VirtualServer]:
+    """Return the pools that need the module ip_vs_ftp. Its option can name another port of the VIP."""
+    return [
+        pool
+        for pool in pools
+        if has_translated_transfers(pool, client_ports(pool) if FTP_PORT in server_ports(case, pool) else [FTP_PORT])
     ]
 
 

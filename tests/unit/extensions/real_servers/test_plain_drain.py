@@ -6,6 +6,8 @@ import asyncio
 
 import pytest
 
+from pyvrrp.core.lvs.failed_servers import GONE, WITHOUT_WEIGHT
+from pyvrrp.extensions.real_servers import ftp_sessions
 from tests.unit.core.lvs.helpers.samples import Driver
 from tests.unit.extensions.real_servers.helpers.simulated_site import VIP, A, B, SimulatedSite, pool
 
@@ -139,6 +141,41 @@ def test_a_scheduler_that_would_refuse_clients_needs_force(play, where: int, unl
         assert (await site.drain(directors[where], A, force=True, **PLAIN))[0] == 0
         assert directors[where].drained() == {(A, 80), (A, 443)}
         assert (await site.drain(directors[where], A, **PLAIN))[0] == 0, "a repeat changes nothing"
+
+
+@pytest.mark.parametrize(
+    ("port", "lines", "module_ports", "sysctl", "status", "warns"),
+    [
+        (21, "", {21}, GONE, 1, True),
+        (2121, "persistence_timeout 60", {21, 2121}, GONE, 1, True),
+        (21, "", {21}, WITHOUT_WEIGHT, 0, False),
+        (21, "", set(), GONE, 0, False),
+        (80, "", {21}, GONE, 0, False),
+        (21, "lb_kind DR", {21}, GONE, 0, False),
+        (21, "persistence_timeout 60", {21}, GONE, 0, False),
+        (21, "lb_kind DR\npersistence_timeout 60", set(), WITHOUT_WEIGHT, 0, True),
+    ],
+)
+def test_no_drain_breaks_ftp_transfers_silently(
+    play,
+    monkeypatch: pytest.MonkeyPatch,
+    port: int,
+    lines: str,
+    module_ports: set,
+    sysctl: str,
+    status: int,
+    warns: bool,
+) -> None:
+    monkeypatch.setattr(ftp_sessions, "_read_module_ports", lambda: module_ports)
+    monkeypatch.setattr(ftp_sessions, "_is_on", lambda setting: setting == sysctl)
+
+    @play(pool(A, B, port=port, lines=lines))
+    async def _(site, master, backup):
+        result, said = await site.drain(master, A, **PLAIN)
+        assert (result, bool(master.drained())) == (status, not status)
+        assert ("is an FTP service" in said) is warns
+        result, said = await site.drain(master, A, force=True, **PLAIN)
+        assert (result, "is an FTP service" in said) == (0, warns)
 
 
 def test_a_single_server_needs_no_force_with_dh(play) -> None:

@@ -56,6 +56,15 @@ LOCAL = {
     "two machines with IPv6": pool(INHIBIT, name="fd00::10 80", servers="fd00::1 fd00::2"),
     "beside another pool": pool(INHIBIT, name="192.0.2.11 80") + TWO_MACHINES,
 }
+FTP = pool(INHIBIT, name="192.0.2.10 21").replace("DR", "NAT")
+FTP_WITH_NAT = {
+    "alone": FTP,
+    "beside redispatch": FTP + pool(f"redispatch\n{INHIBIT}"),
+    "IPv6": pool(INHIBIT, name="fd00::10 21", servers="fd00::21 fd00::22").replace("DR", "NAT"),
+    "another port of the VIP": FTP.replace(" 21 ", " 2121 ").replace(" 80 ", " 21 "),
+    "group": GROUP.replace("80", "21") + pool(INHIBIT, name="group shop").replace("DR", "NAT"),
+    "mark": pool(INHIBIT, name="fwmark 1", protocol="").replace("DR", "NAT").replace(" 80 ", " 21 "),
+}
 UNAFFECTED = {
     "no pool": "",
     "only UDP": UDP,
@@ -113,6 +122,14 @@ def test_it_harms_a_director_that_is_a_real_server(name: str) -> None:
     assert [notice.command for notice in notices(LOCAL[name], 1, saved=[])] == [ENABLE.replace("=1", "=0")]
 
 
+@pytest.mark.parametrize("name", FTP_WITH_NAT)
+def test_it_harms_ftp_with_nat(name: str) -> None:
+    assert notices(FTP_WITH_NAT[name], 0) == ()
+    (notice,) = notices(FTP_WITH_NAT[name], 1, saved=[])
+    assert "refuses the transfers of a drained server" in notice.effect
+    assert notice.command == ENABLE.replace("=1", "=0")
+
+
 def test_another_file_would_set_it_again() -> None:
     (notice,) = notices(TWO_MACHINES, 1, [SavedSysctl(GONE, "1", "/etc/sysctl.d/99-lvs.conf")])
     assert notice.suggestion == "also remove the setting from /etc/sysctl.d/99-lvs.conf"
@@ -137,10 +154,11 @@ def test_no_notice(name: str, value: int) -> None:
         (UDP, "another server works"),
         (UDP + pool(INHIBIT), "another server works"),
         (UDP + pool(), "breaks the open TCP connections of a server whenever its health check fails"),
+        (UDP + FTP, "a drain breaks the transfers of open FTP sessions in [192.0.2.10]:tcp:21"),
         (UDP + TWO_MACHINES, "is also a real server. If each UDP request is one datagram, write `ops` instead"),
         (pool(f"{INHIBIT}\npersistence_timeout 60"), "`pyvrrp drain` also moves persistent sessions at once"),
     ],
-    ids=["UDP", "TCP with inhibit", "TCP without inhibit", "two machines", "persistence"],
+    ids=["UDP", "TCP with inhibit", "TCP without inhibit", "FTP", "two machines", "persistence"],
 )
 def test_advice_names_its_side_effects(pools: str, ending: str) -> None:
     (problem,) = examine(web() + pools, DIRECTOR, [dead_servers])
@@ -156,6 +174,7 @@ def test_advice_names_its_side_effects(pools: str, ending: str) -> None:
         ("192.0.2.1:80", "wrr", True, False),
         ("192.0.2.21:53/udp", "wlc", False, True),
         ("192.0.2.21:21", "wrr", False, False),
+        ("10.0.0.21:21", "wrr", True, False),
     ],
 )
 def test_init(
