@@ -223,7 +223,15 @@ def _real_servers(lvs: LvsSnapshot, checked: Sequence[VirtualServerSnapshot]) ->
         yield with_down_servers(Sentence(text, Style.WARN), counts)
     elif every and every == totals.real_servers_up and not balancing_problem(lvs) and not missing_in_ipvs(lvs):
         yield Sentence(f"All {every} real servers are up." if every > 1 else "The real server is up.", Style.GOOD)
+    yield from _withheld(servers)
     yield from _drained([server for server in servers if server.drained])
+
+
+def _withheld(servers: Iterable[RealServerSnapshot]) -> Iterator[Sentence]:
+    """No warning: the other servers get the clients, and the health checks decide whether these are down."""
+    if names := dict.fromkeys(server.address for server in servers if server.withheld_since is not None):
+        which = "accepts no connections, so it gets" if len(names) == 1 else "accept no connections, so they get"
+        yield Sentence(f"{listing(names, short=True)} {which} no new clients.", Style.CALM)
 
 
 def _drained(servers: Sequence[RealServerSnapshot]) -> Iterator[Sentence]:

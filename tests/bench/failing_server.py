@@ -45,8 +45,7 @@ PATIENCE = 10
 STOP, POWER = "stops", "loses power"
 PAGE, BEGIN, END = ROOT / "docs/reliability.md", "<!-- results of tests.bench.failing_server -->\n", "<!-- end -->"
 HEAD = (
-    "| file | balancer | stop: clients that fail | the last of them came after | power loss: clients that fail"
-    " | slowest answer |",
+    "| file | balancer | stop: failed clients | the last came after | power loss: failed clients | slowest answer |",
     "|---|---|---|---|---|---|",
 )
 

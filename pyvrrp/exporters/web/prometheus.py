@@ -234,6 +234,7 @@ def _pool_metrics(service: VirtualServerSnapshot) -> PoolMetrics:
     servers = [server for server in service.real_servers if not server.sorry]
     traffic = [server.traffic or Traffic() for server in servers]
     weights = [server.weight for server in servers]
+    withheld = [int(server.withheld_since is not None) for server in servers]
     return PoolMetrics(
         name=service.name,
         virtual_server=service.address,
@@ -253,6 +254,7 @@ def _pool_metrics(service: VirtualServerSnapshot) -> PoolMetrics:
         up=column(int(server.alive) for server in servers),
         weight=column(weights),
         drained=column(int(server.drained) for server in servers) if 0 in weights else "",
+        withheld=column(withheld) if any(withheld) else "",
         active_connections=column(server.active_connections for server in servers),
         inactive_connections=column(server.inactive_connections for server in servers),
         connections=column(counters.connections for counters in traffic),

@@ -65,6 +65,7 @@ EMPTY = pool(real_servers=(DEAD,), quorum_up=False)
 INCIDENTS: dict[str, tuple[dict[str, Any], Verdict, Verdict]] = {
     "healthy": ({"lvs": pool()}, OK, OK),
     "drained and stopped": ({"lvs": pool(real_servers=(SERVER, DRAINED))}, OK, OK),
+    "one server withheld": ({"lvs": pool(real_servers=(SERVER, replace(SERVER, withheld_since=NOW)))}, OK, OK),
     "one server down": ({"lvs": pool(real_servers=(SERVER, DEAD))}, WARNING, WARNING),
     "all down": ({"lvs": EMPTY}, CRITICAL, WARNING),
     "all drained": ({"lvs": pool(real_servers=(DRAINED,), quorum_up=False)}, CRITICAL, WARNING),

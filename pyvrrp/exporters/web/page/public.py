@@ -54,7 +54,7 @@ _TABLE: Final = {
     "OtherServer": "virtual_server real_server",
     "OtherUnit": "owner unit",
     "PoolTrackerSnapshot": "detail",
-    "RealServerSnapshot": "address forwarding",
+    "RealServerSnapshot": "address forwarding withheld_reason",
     "RemoteSnapshot": "state diagnostic",
     "ResetServer": "address reason",
     "ResetsSnapshot": "instance problem",
