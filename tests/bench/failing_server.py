@@ -2,8 +2,8 @@
 
     sudo nice -n -15 .venv/bin/python -m tests.bench.failing_server [--write] [--runs N] [--jobs N] [ROW...]
 
-It takes about ten minutes, in a user-mode-linux kernel if this one has no IPVS. --write replaces the table in
-docs/reliability.md. A ROW is a key of `SITES`.
+It takes about 15 minutes, in a user-mode-linux kernel if this one has no IPVS. --write replaces the table in
+docs/reliability.md. A ROW is a key of `SITES`. With PYVRRP_LOGS, the logs of the daemons stay in that folder.
 
 Each balancer has a network, servers and a client of its own, and several run at the same time. The servers note when a
 check arrives, so that the failures of the runs are spread evenly over the interval of that balancer's checks.
@@ -28,6 +28,7 @@ from multiprocessing import get_context
 from pathlib import Path
 from statistics import mean
 from tempfile import TemporaryDirectory
+from threading import Barrier
 from typing import NamedTuple
 
 from pyvrrp import __version__, api
@@ -42,6 +43,8 @@ RATE = 10
 """New connections in a second."""
 PATIENCE = 10
 """Seconds for which a client waits."""
+SETTLE = 20
+"""Seconds in which the daemons start their helper processes."""
 STOP, POWER = "stops", "loses power"
 PAGE, BEGIN, END = ROOT / "docs/reliability.md", "<!-- results of tests.bench.failing_server -->\n", "<!-- end -->"
 HEAD = (
@@ -230,12 +233,13 @@ class Bed:
                 if {visit.answer for visit in visits} == {server.host.name for server in self.servers}:
                     break
                 await asyncio.sleep(0.5)
-        self.master = next(number for number, host in enumerate(self.directors) if host.holds(self.vip))
+        if self.site.fails_over:
+            self.master = next(number for number, host in enumerate(self.directors) if host.holds(self.vip))
 
     async def next_check(self, server: WebServer) -> float:
         """Wait until the master checks this server, and return the time."""
         server.checks.clear()
-        senders = "", f"{self.network}{2 + self.master}"
+        senders = "", self.gateway, f"{self.network}{2 + self.master}"
         async with asyncio.timeout(60):
             while not (times := [server.checks[sender] for sender in senders if sender in server.checks]):
                 await asyncio.sleep(0.05)
@@ -270,13 +274,15 @@ class Bed:
         await server.start()
         return results
 
-    async def measure(self, runs: int) -> dict[str, list[list[Visit]]]:
+    async def measure(self, runs: int, all_ready: Barrier) -> dict[str, list[list[Visit]]]:
         for server in self.servers:
             await server.start()
         await asyncio.to_thread(self.start_balancer)
         await self.until_all_serve()
         for server in self.servers:  # the first checks begin after a random delay
             await self.next_check(server)
+        await asyncio.to_thread(all_ready.wait)  # the start of another daemon would delay the clients
+        await asyncio.sleep(SETTLE)
         found: dict[str, list[list[Visit]]] = {STOP: [], POWER: []}
         for number in range(runs):
             for shift, event in enumerate(found):
@@ -292,13 +298,13 @@ def with_range(values: list[float], digits: int) -> str:
     return low if low == high else f"{mean(values):.1f} ({low} to {high})"
 
 
-def measure(key: str, runs: int) -> str:
+def measure(key: str, runs: int, all_ready: Barrier) -> str:
     """Return a row of the table."""
     site = SITES[key]
     with ExitStack() as stack:
         bed = Bed(site, stack)
         try:
-            found = asyncio.run(bed.measure(runs))
+            found = asyncio.run(bed.measure(runs, all_ready))
         finally:
             if folder := os.environ.get("PYVRRP_LOGS"):
                 Path(folder, f"{key}.log").write_text("".join(daemon.log() for daemon in bed.daemons))
@@ -339,10 +345,14 @@ def main() -> None:
         sys.exit("needs root, for network namespaces")
     lines = [f"pyvrrp {__version__} on Linux {os.uname().release}, means and ranges of {options.runs} runs.", "", *HEAD]
     print("\n".join(lines), flush=True)
-    with ProcessPoolExecutor(options.jobs, get_context("fork")) as processes:
-        for line in processes.map(partial(measure, runs=options.runs), options.rows or SITES):
-            print(line, flush=True)
-            lines.append(line)
+    keys, context = options.rows or list(SITES), get_context("fork")
+    for first in range(0, len(keys), options.jobs):
+        batch = keys[first : first + options.jobs]
+        with context.Manager() as manager, ProcessPoolExecutor(len(batch), context) as processes:
+            all_ready = manager.Barrier(len(batch), timeout=300)
+            for line in processes.map(partial(measure, runs=options.runs, all_ready=all_ready), batch):
+                print(line, flush=True)
+                lines.append(line)
     if options.write:
         write(lines)
 

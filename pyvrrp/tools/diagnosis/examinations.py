@@ -54,6 +54,7 @@ def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
         yield from virtual_servers.lost_quorums(case)
         yield from expiry_sysctls.dead_servers(case)
         yield from server_failures.refused_clients(case)
+        yield from server_failures.checks_from_the_vip(case)
         yield from server_failures.useless_redispatch(case)
         yield from server_failures.slow_redispatch(case)
         yield from server_failures.slow_pool_tracking(case)

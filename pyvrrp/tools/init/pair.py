@@ -141,7 +141,10 @@ class Pair:
         advertised = []
         excluded = []
         for vip in self.vips:
-            if vip.version == self.vip.version:
+            if vip == self.vip and vip.version == 6 and any(pool.method != "NAT" for pool in self.pools):
+                advertised.append((f"{vip} preferred_lft 0", "the shared address. The real servers have it too,"))
+                advertised.append(("", "so the health checks must not come from it"))
+            elif vip.version == self.vip.version:
                 advertised.append((str(vip), "the shared address"))
             else:
                 excluded.append((str(vip), "moves with the others; IPv4 advertisements cannot list it"))
@@ -170,7 +173,7 @@ def _block(keyword: str, entries: Sequence[tuple[str, str]]) -> list[tuple[str, 
     """A list inside the instance, or nothing if it has no entries."""
     if not entries:
         return []
-    body = [(f"        {text}", comment) for text, comment in entries]
+    body = [(text and f"        {text}", comment) for text, comment in entries]
     return [(f"    {keyword} {{", ""), *body, ("    }", "")]
 
 

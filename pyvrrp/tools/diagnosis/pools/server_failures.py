@@ -8,7 +8,9 @@ from math import ceil
 from pyvrrp.config.lvs.check_times import failure_time
 from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.checkers import NetworkCheck
 from pyvrrp.model.lvs import VirtualServer
+from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.model.redispatch import (
     PROBE_INTERVAL,
     PROBES_PER_SECOND,
@@ -53,6 +55,32 @@ def _zero_weights(virtual: VirtualServer) -> Iterator[tuple[str, str]]:
     unused = [place for place, real in virtual.real_servers.places() if not (real.weight or real.tracked_checks)]
     if 0 < len(unused) < len(virtual.real_servers) and not forced_flags(scheduler, virtual):
         yield "weight 0", f"{scheduler} can choose a server with weight 0: {listing(unused, short=True)}"
+
+
+def checks_from_the_vip(case: Case) -> Iterator[ConfigProblem]:
+    """Finds IPv6 VIPs that Linux chooses as the source of health checks. Among equal addresses, it takes the newest."""
+    pools = case.config.virtual_servers
+    direct = [virtual for virtual in pools if any(map(_has_unbound_check, virtual.real_servers.kinds()))]
+    preferred = [
+        (instance, vip.interface)
+        for instance in case.instances
+        for vip in instance.addresses
+        if direct and vip.interface.version == 6 and vip.preferred_lft != 0
+    ]
+    for instance, vip in preferred:
+        places = (place for virtual in direct if virtual.serves([vip.ip]) for place in virtual.real_servers.places())
+        if any(endpoint.address in vip.network and _has_unbound_check(real) for endpoint, real in places):
+            message = f"the master can send its health checks from the VIP {vip.ip}"
+            effect = "a real server that has this address, as DR and TUN need, cannot answer them, and counts as down"
+            fix = "write `preferred_lft 0` after the address"
+            yield case.problem(case.line_of_address(instance, vip.ip), message, effect, fix, Severity.NOTICE)
+
+
+def _has_unbound_check(real: RealServer) -> bool:
+    """Whether it is an IPv6 server with DR or TUN, and the kernel chooses the source address of one of its checks."""
+    if real.forwarding is Forwarding.NAT or real.endpoint.address.version != 6:
+        return False
+    return any(isinstance(check, NetworkCheck) and check.connect.bindto is None for check in real.checkers)
 
 
 def useless_redispatch(case: Case) -> Iterator[ConfigProblem]:

@@ -172,3 +172,11 @@ def test_redispatch_is_written_wherever_it_works(tmp_path: Path, arguments: str,
     found = pools(write(tmp_path, arguments)[0])
     assert [pool.redispatch for pool in found] == expected
     assert [why_not_withholding(pool) is None for pool in found] == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("method", ["DR", "TUN"])
+def test_an_ipv6_vip_is_not_the_source_of_health_checks(tmp_path: Path, method: str) -> None:
+    text, _ = write(tmp_path, f"[fd00::21]:80 --method {method}")
+    (instance,) = load(source(text)).config.vrrp_instances
+    assert [vip.preferred_lft for vip in instance.addresses] == [0]
