@@ -26,9 +26,9 @@ import sys
 _PROGRAM = sys.argv[0].rpartition("/")[2] if sys.argv else ""
 
 blocked_signals: set[int] = set()
-"""The requests for a reload or a dump that this file has blocked, because they would end a daemon that starts."""
+"""The requests and real-time signals that this file has blocked, because they would end a daemon that starts."""
 if _PROGRAM in ("pyvrrpd", "keepalived"):
-    blocked_signals = {signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGRTMIN + 2, signal.SIGRTMAX - 1}
+    blocked_signals = {signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, *range(signal.SIGRTMIN, signal.SIGRTMAX + 1)}
     blocked_signals -= signal.pthread_sigmask(signal.SIG_BLOCK, blocked_signals)
 
 

@@ -8,7 +8,7 @@ import grp
 import os
 import signal
 import struct
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final
@@ -30,6 +30,8 @@ _OPEN_TIMEOUT_SECONDS: Final = 10.0
 """Timeout for opening a pid file. After it, the daemon continues without the file."""
 _WHOLE_FILE: Final = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
 """struct flock for a write lock on the whole file. Such a lock continues after the fork into the background."""
+_PYTHON_NAMES: Final = ("python", "platform-python")
+"""How the file names of Python begin. Another pyvrrpd can have another version of it."""
 
 
 @frozen
@@ -111,8 +113,8 @@ class PidFile:
         os.close(self._fd)
 
 
-def _open_locked(path: str, own: Collection[int]) -> Descriptor:
-    """Create and lock a pid file. `own`: process ids that it may contain."""
+def _open_locked(path: str, own: Sequence[int]) -> Descriptor:
+    """Create and lock a pid file. `own`: process ids that it may contain, first that of the supervisor."""
     while True:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o644)
         _lock(fd, path, own)
@@ -126,9 +128,9 @@ def _open_locked(path: str, own: Collection[int]) -> Descriptor:
 
 def _end_suspended(pid: int) -> None:
     """Kill a suspended worker that a killed daemon has left: it would remove our addresses as soon as it continues."""
-    with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as words, open(f"/proc/{pid}/stat", "rb") as state:
+    with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as words:
         is_worker = b"pyvrrp" in words.read() or _command(pid) == "keepalived"
-        if is_worker and state.read().rpartition(b") ")[2].startswith(b"T"):
+        if is_worker and _state(pid)[:1] == [b"T"]:
             os.kill(pid, signal.SIGKILL)
 
 
@@ -159,7 +161,7 @@ def open_worker_file(path: str, log: Callable[[Level, str], None], former: Colle
 
 
 def running_daemon(path: str) -> int | None:
-    """The process in a pid file that cannot be opened for writing, if it is a daemon that runs."""
+    """The process in a pid file, if it is a keepalived or a pyvrrpd that runs. This needs no right to write."""
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW)
     except OSError:
@@ -168,7 +170,15 @@ def running_daemon(path: str) -> int | None:
         pid = _pid_in(fd)
     finally:
         os.close(fd)
-    return pid if pid is not None and _command(pid) in ("keepalived", "pyvrrpd") else None
+    if pid is None or _command(pid) not in ("keepalived", "pyvrrpd") or _has_ended(pid):
+        return None
+    return pid
+
+
+def other_daemon(path: str) -> int | None:
+    """The same, but not this process or one that it has started: in a restarted container, they get the old ids."""
+    pid = running_daemon(path)
+    return None if pid is None or _descends_from(pid, os.getpid()) else pid
 
 
 def record_pid(file: PidFile, pid: int, log: Callable[[Level, str], None]) -> None:
@@ -179,7 +189,7 @@ def record_pid(file: PidFile, pid: int, log: Callable[[Level, str], None]) -> No
         log(Level.WARNING, f"{file.path} cannot be written: {error.strerror}. {WITHOUT_PID_FILE}")
 
 
-def _lock(fd: int, path: str, own: Collection[int]) -> None:
+def _lock(fd: int, path: str, own: Sequence[int]) -> None:
     try:
         fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _WHOLE_FILE)
     except OSError as error:
@@ -188,8 +198,42 @@ def _lock(fd: int, path: str, own: Collection[int]) -> None:
         raise
     # keepalived before 2.3 does not lock its pid files.
     pid = _pid_in(fd)
-    if pid is not None and pid not in own and _command(pid) == "keepalived":
+    if pid is not None and pid not in own and _is_keepalived(pid, supervisor=own[0]):
         raise InUseError(path, pid)
+
+
+def _is_keepalived(pid: int, supervisor: int) -> bool:
+    """Whether a real keepalived runs with this id. The processes of pyvrrpd can have its name, but they lock files."""
+    if _command(pid) != "keepalived" or _has_ended(pid):
+        return False
+    try:
+        program = os.readlink(f"/proc/{pid}/exe")
+    except PermissionError:  # it has another user, or more capabilities
+        return not _descends_from(pid, supervisor)
+    except OSError:  # it is ending
+        return False
+    return not os.path.basename(program).startswith(_PYTHON_NAMES)
+
+
+def _state(pid: int) -> list[bytes]:
+    """The fields of /proc/PID/stat after the name: the state, the parent, and more. Empty if there is no process."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb") as file:
+            return file.read().rpartition(b") ")[2].split()
+    except OSError:
+        return []
+
+
+def _has_ended(pid: int) -> bool:
+    """A zombie keeps its name until its parent reaps it. The first process of a container may never do that."""
+    return _state(pid)[:1] in ([], [b"Z"], [b"X"])
+
+
+def _descends_from(pid: int, ancestor: int) -> bool:
+    """Whether the process is `ancestor`, one of its children, or a child of those."""
+    while pid != ancestor and (state := _state(pid)):
+        pid = int(state[1])
+    return pid == ancestor
 
 
 def _pid_in(fd: int) -> int | None:

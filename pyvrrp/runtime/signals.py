@@ -28,6 +28,9 @@ class Request(Enum):
 
 DUMPS: Final = (Request.DATA, Request.STATS, Request.STATS_CLEAR, Request.JSON)
 """Requests for a dump file."""
+MEANINGLESS: Final = frozenset(range(signal.SIGRTMIN, signal.SIGRTMAX + 1)) - {request.value for request in Request}
+"""The other real-time signals. All processes ignore them, because a script for another C library sends other numbers.
+The script starter gives them their usual effect back."""
 STOP_ANNOUNCED: Final = signal.SIGURG
 """The supervisor sends it to the VRRP worker shortly before the order to stop. A worker that starts ignores it."""
 WAITING_AT_START: Final = frozenset({signal.SIGTERM, signal.SIGINT, signal.SIGHUP})
@@ -40,10 +43,11 @@ def defer_signals() -> None:
     # A parent process that ignores SIGCHLD passes this on. The exit statuses of scripts would then be lost.
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
-    for request in DUMPS:
-        signal.signal(request.value, signal.SIG_IGN)
+    ignored = {*(request.value for request in DUMPS), *MEANINGLESS}
+    for number in ignored:
+        signal.signal(number, signal.SIG_IGN)
     # `pyvrrp.cli` and `pyvrrp restart` have blocked them until now.
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, {request.value for request in DUMPS})
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, ignored)
 
 
 def handle_signal(

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, PROGRAMS, Daemon
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, PROGRAMS, Daemon, crash
 from tests.topology.helpers.lab import VIP, Lab, instance
 
 pytestmark = pytest.mark.root
@@ -53,6 +53,41 @@ def test_killall_stops_the_daemon(lab: Lab, daemon: Daemon) -> None:
     assert not lab.hosts["d1"].holds(VIP)
     assert lab.adverts("d1")[-1].priority == 0
     assert "starting a new one" not in daemon.log()
+
+
+def test_real_time_signals_without_a_meaning_end_no_process(lab: Lab, daemon: Daemon) -> None:
+    """With musl, the JSON signal is SIGRTMIN + 3 of glibc. A new worker ignores it too."""
+    crashed = daemon.vrrp_worker()
+    crash(crashed)
+    lab.until(lambda: daemon.worker_pids().get("vrrp") not in (None, crashed), what="a new worker runs")
+    workers = daemon.worker_pids()
+    for number in (signal.SIGRTMIN, signal.SIGRTMIN + 3, signal.SIGRTMAX):
+        lab.hosts["d1"].signal_all(number)
+    lab.until_master("d1", lasting=0.5)
+    assert daemon.worker_pids() == workers
+    assert daemon.log().count("starting a new one") == 1
+
+
+def test_a_killed_container_starts_again(lab: Lab, link: Path) -> None:
+    """Its new processes get the ids that the pid files still have."""
+    file, pids = (
+        lab.directory / "container.conf",
+        [lab.directory / f"container.{name}.pid" for name in ("main", "vrrp")],
+    )
+    file.write_text(instance())
+    container = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc")
+    arguments = (str(link), "-G", "-n", "-f", str(file), "-p", str(pids[0]), "-r", str(pids[1]))
+    host = lab.hosts["d1"]
+    for _ in range(2):
+        with subprocess.Popen(host.command(*container, *arguments), stderr=subprocess.DEVNULL) as process:
+            try:
+                lab.until(lambda: host.holds(VIP) or process.poll() is not None, what="it is master, or has ended")
+                assert process.poll() is None
+                lab.until(lambda: pids[1].read_text(), what="the worker has its pid file")
+            finally:
+                process.kill()
+        lab.until(lambda: not host.processes(), what="the container has ended")
+        host.run("ip", "addr", "del", f"{VIP}/24", "dev", "eth0")
 
 
 def test_process_names_in_the_configuration_have_priority(

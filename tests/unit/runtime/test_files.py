@@ -2,9 +2,13 @@ from __future__ import annotations
 
 import errno
 import os
+import signal
 import subprocess
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -17,6 +21,7 @@ from pyvrrp.runtime.files import (
     make_directories,
     pid_files,
     remove_directories,
+    running_daemon,
     state_directory,
 )
 from pyvrrp.runtime.options import Options
@@ -119,6 +124,59 @@ def test_the_pid_file_of_an_old_keepalived_is_respected(tmp_path: Path) -> None:
         assert refused.value.pid == pid
 
 
+@contextmanager
+def python_named(name: str) -> Iterator[int]:
+    """Yield the id of a process like those of pyvrrpd."""
+    program = f"open('/proc/self/comm', 'wb', 0).write(b'{name}'); print(flush=True); open(0).read()"
+    with subprocess.Popen(
+        [sys.executable, "-S", "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as child:
+        assert child.stdout.readline()
+        yield child.pid
+
+
+def make_zombie(pid: int) -> None:
+    os.kill(pid, signal.SIGKILL)
+    os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+
+
+def test_a_process_of_pyvrrpd_with_the_name_keepalived_does_not_own_a_stale_file(tmp_path: Path) -> None:
+    """In a restarted container, a new worker gets the id of the killed one."""
+    path = tmp_path / "vrrp.pid"
+    with python_named("keepalived") as pid:
+        path.write_text(f"{pid}\n")
+        PidFile(str(path)).remove()
+    assert not path.exists()
+
+
+def test_a_process_whose_program_is_hidden_counts_unless_it_is_ours(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Without CAP_SYS_PTRACE, as in a container, /proc/PID/exe of some processes cannot be read."""
+    monkeypatch.setattr(os, "readlink", Mock(side_effect=PermissionError))
+    monkeypatch.setattr("pyvrrp.runtime.files._command", lambda _: "keepalived")
+    path = tmp_path / "vrrp.pid"
+    with python_named("keepalived") as worker:
+        path.write_text(f"{worker}\n")
+        PidFile(str(path)).remove()
+    monkeypatch.setattr(os, "getppid", lambda: 0)
+    path.write_text("1\n")
+    with pytest.raises(InUseError):
+        PidFile(str(path))
+
+
+@pytest.mark.parametrize("name", ["keepalived", "pyvrrpd"])
+@pytest.mark.parametrize("is_python", [True, False])
+def test_a_daemon_is_found_until_it_is_a_zombie(tmp_path: Path, name: str, *, is_python: bool) -> None:
+    path = tmp_path / "keepalived.pid"
+    with python_named(name) if is_python else named_process(name.encode()) as pid:
+        path.write_text(f"{pid}\n")
+        assert running_daemon(str(path)) == pid
+        make_zombie(pid)
+        assert running_daemon(str(path)) is None
+        PidFile(str(path)).remove()
+
+
 def test_a_stale_pid_file_names_a_process_whose_name_is_not_utf_8(tmp_path: Path) -> None:
     path = tmp_path / "a.pid"
     with named_process(b"caf\xe9") as pid:
@@ -154,9 +212,12 @@ def test_the_daemon_starts_with_a_read_only_file_system(tmp_path: Path, monkeypa
     assert main_process.lock_pid_file(files) is None
     path.write_text("999999999\n")
     assert main_process.lock_pid_file(files) is None, "that daemon has ended"
-    path.write_text(f"{os.getpid()}\n")
+    with python_named("pyvrrpd") as worker:
+        path.write_text(f"{worker}\n")
+        assert main_process.lock_pid_file(files) is None, "in a restarted container, our own worker has the old id"
+    path.write_text(f"{os.getppid()}\n")
     monkeypatch.setattr("pyvrrp.runtime.files._command", lambda _: "pyvrrpd")
-    with pytest.raises(main_process.StartError, match=f"already running: .* belongs to process {os.getpid()}"):
+    with pytest.raises(main_process.StartError, match=f"already running: .* belongs to process {os.getppid()}"):
         main_process.lock_pid_file(files)
 
 
