@@ -45,12 +45,13 @@ def unused_trackers(case: Case) -> Iterator[ConfigProblem]:
     tracked = {
         (child.word, name) for child in inner for name in (*child.words[1:2], *(line.word for line in child.children))
     }
-    first: dict[tuple[str, str], int] = {}
+    first: dict[tuple[str, str], Statement] = {}
     for tracker in defined:
-        where, name, number = _TRACKS[tracker.word], tracker.words[1], tracker.line.number
-        earlier = first.setdefault((where, name), number)
-        if earlier != number:
-            message = f"{tracker.word} {name} is already defined in line {earlier}"
+        where, name = _TRACKS[tracker.word], tracker.words[1]
+        earlier = first.setdefault((where, name), tracker)
+        if earlier is not tracker:
+            place = case.source.describe_earlier(earlier.line, tracker.line)
+            message = f"{tracker.word} {name} is already defined in {place}"
             effect = "only the first one is used"
             yield case.problem(tracker.line, message, effect, "give it another name", word=1)
         elif (where, name) not in tracked:

@@ -713,6 +713,14 @@ def test_two_scripts_with_the_same_name() -> None:
     assert advice(script + text) == [(4, Severity.WARNING, "vrrp_script s is already defined in line 1")]
 
 
+def test_a_script_in_the_backup_of_an_editor() -> None:
+    """Both definitions are in the same line of their files."""
+    script = "vrrp_script s {\nscript /bin/true\n}\n"
+    text = "include backup.conf\ninclude web.conf\n" + instance("track_script {\ns\n}")
+    problem = only(examine(source(text, backup=script, web=script), None))
+    assert problem.message == "vrrp_script s is already defined in line 1 of /etc/backup.conf"
+
+
 def test_nat_for_clients_in_the_network_of_the_real_servers() -> None:
     def said(text: str, network: str = "10.0.0.0/24", gateway: str | None = None) -> list[str | None]:
         expanded, servers = source(text), [ip_address("10.0.0.2"), ip_address("10.0.0.3")]
