@@ -54,6 +54,9 @@ _HANDOVER_SECONDS: Final = 20.0
 """Maximum time in seconds in which new workers take over from former ones."""
 _POLL_SECONDS: Final = 0.01
 
+_KEEPALIVED_PROCESSES: Final = {"vrrp": "VRRP", "checkers": "Healthcheck", "bfd": "BFD"}
+"""The names of the workers in keepalived's line about a crash, for which alerts look."""
+
 
 class Workers:
     def __init__(
@@ -515,7 +518,7 @@ class Workers:
         """A worker has sent notes for `pyvrrp events`."""
         self._history.add(notes)
 
-    def worker_died(self, worker: Succession, death: Death, error: str | None, fault: str) -> bool:
+    def worker_died(self, worker: Succession, pid: int, death: Death, error: str | None, fault: str) -> bool:
         """Decide what to do after a worker has ended. Returns whether to replace it.
 
         `error`: its last message. `fault`: why this process has killed it.
@@ -534,7 +537,10 @@ class Workers:
             return False
         if error:
             self.log(Level.ERROR, error)
-        self.log(Level.ERROR, f"{name} {death}; starting a new one")
+        text = f"{name} {death}; starting a new one"
+        if process := _KEEPALIVED_PROCESSES.get(worker.role):
+            text += f" (in keepalived's words: {process} child process({pid}) died: Respawning)"
+        self.log(Level.ERROR, text)
         if len(worker.state.configs) > 1:
             self._problems.append(f"{name} {death}; a new one starts with the new configuration")
         self._history.note(Kind.WORKER, worker.role, f"worker {death}; starting a new one", error or fault)
