@@ -103,11 +103,15 @@ def read(options: Options, memory: ReloadCache | None = None, files: Files | Non
             try_to_load(source)
         is_reload = memory is not None and memory.loaded is not None
         loaded = load(source, memory)
-        if is_reload and any(problem.severity is Severity.ERROR for problem in loaded.problems):
+        if is_reload and (loaded.scripts or _has_errors(loaded)):  # `check_machine` finds the errors of scripts
             loaded = replace(loaded, source=source)
         del source
         garbage.freeze()  # the configuration has no cycles, and looking for them would take as long as reading it
     return loaded
+
+
+def _has_errors(loaded: Loaded) -> bool:
+    return any(problem.severity is Severity.ERROR for problem in loaded.problems)
 
 
 def start_status(loaded: Loaded) -> ExitStatus:
@@ -123,7 +127,8 @@ def check_machine(loaded: Loaded, patience: float = _SCRIPT_CHECK_TIMEOUT_SECOND
 
     `patience`: the timeout for checking the scripts, in seconds.
     """
-    return check_fips_mode(read_key_files(check_scripts(check_interfaces(loaded), patience)))
+    checked = check_fips_mode(read_key_files(check_scripts(check_interfaces(loaded), patience)))
+    return checked if checked.source is None or _has_errors(checked) else replace(checked, source=None)
 
 
 def check_fips_mode(loaded: Loaded) -> Loaded:

@@ -94,7 +94,14 @@ def _worst(first: ConfigProblem, second: ConfigProblem) -> ConfigProblem:
     """The first problem, with the effect of the worse one."""
     worse = min(first, second, key=lambda problem: SEVERITIES.index(problem.severity))
     kind, damage = max(first.kind, second.kind), first.damage or second.damage
-    return replace(first, severity=worse.severity, effect=worse.effect, kind=kind, damage=damage)
+    return replace(
+        first,
+        severity=worse.severity,
+        effect=worse.effect,
+        kind=kind,
+        damage=damage,
+        removes=first.removes or second.removes,
+    )
 
 
 def _marked(problem: ConfigProblem) -> str:

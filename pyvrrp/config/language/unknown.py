@@ -92,6 +92,7 @@ class UnknownKeywords:
             suggestion=suggestion,
             damage=word in MERGE_MARKS or (path == ROOT and not invisible and _is_damage(word)),
             meant=meant,
+            removes=word,
         )
 
 

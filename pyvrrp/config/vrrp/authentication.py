@@ -59,7 +59,7 @@ class AuthenticationDraft:
                     other.word == "auth_pass" and other.words[-1][-1:] == ";" for other in block.children
                 ):
                     fix = "delete the `;`, after the password too"
-                problems.error(child.line, message, word=1, suggestion=fix)
+                problems.error(child.line, message, word=1, suggestion=fix, removes=child.word)
 
     def finish(
         self, line: Line | None, version: int, family: int, problems: Problems, *, strict: bool, signed: bool
@@ -75,15 +75,15 @@ class AuthenticationDraft:
             message = f"{what} does not support authentication"
             problems.error(line, message, UNSIGNED, suggestion="delete the block", minor=True)
         elif not self.password:
-            problems.error(line, "auth_pass is missing", UNSIGNED)
+            problems.error(line, "auth_pass is missing", UNSIGNED, removes="authentication")
         elif signed:
             problems.error(line, "authentication cannot be used together with auth_hmac", "only auth_hmac is used")
         elif family == 6 and self.type is AuthType.AH:
-            problems.error(line, "AH is not supported for IPv6", UNSIGNED)
+            problems.error(line, "AH is not supported for IPv6", UNSIGNED, removes="authentication")
         elif family == 6:
             message = "VRRP version 2 does not support passwords over IPv6"
             suggestion = "use auth_hmac, or version 3 without authentication, on both directors"
-            problems.add(line, Severity.ERROR, message, UNSIGNED, suggestion=suggestion)
+            problems.add(line, Severity.ERROR, message, UNSIGNED, suggestion=suggestion, removes="authentication")
         else:
             return Authentication(type=self.type, password=self.password)
         return None

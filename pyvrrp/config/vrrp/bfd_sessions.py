@@ -18,7 +18,6 @@ _SESSION_NAME_MAX: Final = 31
 """Maximum length of a name, in characters."""
 _SLOW_INTERVAL: Final[Micros] = 10_000 * MILLISECOND
 """keepalived warns about longer intervals."""
-_SESSION_IGNORED: Final = "the session is ignored"
 
 
 def read_sessions(root: Statement, problems: Problems) -> tuple[BfdInstance, ...]:
@@ -32,24 +31,26 @@ def read_sessions(root: Statement, problems: Problems) -> tuple[BfdInstance, ...
         name = block.words[1]
         session = _read_session(name, block.children)
         if len(name) > _SESSION_NAME_MAX:
-            problems.error(
-                block.line, f"the name is longer than {_SESSION_NAME_MAX} characters", _SESSION_IGNORED, word=1
-            )
+            _ignore(block, f"the name is longer than {_SESSION_NAME_MAX} characters", problems)
         elif name in sessions:
             first = problems.source.describe_earlier(blocks[name].line, block.line)
-            problems.error(block.line, f"bfd_instance {name} is already defined in {first}", _SESSION_IGNORED, word=1)
+            _ignore(block, f"bfd_instance {name} is already defined in {first}", problems)
         elif session is None:
             continue  # without a neighbor_ip, which the parser has reported
         elif session.neighbor_ip in neighbors:
             message = f"bfd_instance {neighbors[session.neighbor_ip]} already has the neighbor_ip {session.neighbor_ip}"
-            problems.error(block.line, message, _SESSION_IGNORED, word=1)
+            _ignore(block, message, problems)
         elif session.source_ip is not None and session.source_ip.version != session.neighbor_ip.version:
             message = f"source_ip {session.source_ip} and neighbor_ip {session.neighbor_ip} have different IP versions"
-            problems.error(block.line, message, _SESSION_IGNORED, word=1)
+            _ignore(block, message, problems)
         else:
             _check_session(session, block, problems)
             sessions[name], blocks[name], neighbors[session.neighbor_ip] = session, block, name
     return tuple(sessions.values())
+
+
+def _ignore(block: Statement, message: str, problems: Problems) -> None:
+    problems.error(block.line, message, "the session is ignored", word=1, removes=block.word)
 
 
 def _read_session(name: str, inside: Iterable[Statement]) -> BfdInstance | None:

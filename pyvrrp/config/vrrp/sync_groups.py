@@ -94,7 +94,7 @@ def _members(
                 suggestion = problems.names.did_you_mean(name, instances)
                 message = f"vrrp_instance {name} does not exist"
                 effect = f"sync group {group} does not contain it"
-                problems.error(line.line, message, effect, word=at, suggestion=suggestion)
+                problems.error(line.line, message, effect, word=at, suggestion=suggestion, removes=line.word)
             elif name in taken:
                 message = f"instance {name} is already in sync group {taken[name]}"
                 problems.error(line.line, message, "it stays in that group", word=at)

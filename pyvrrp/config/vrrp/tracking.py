@@ -113,7 +113,7 @@ def _report_undefined(
     else:
         message = f"{kind} {name} does not exist"
         suggestion = problems.names.did_you_mean(name, names, f"define {kind} {name} before it")
-    problems.error(line.line, message, f"{owner} does not track it", word=0, suggestion=suggestion)
+    problems.error(line.line, message, f"{owner} does not track it", word=0, suggestion=suggestion, removes=name)
 
 
 def read_tracked_interfaces(
@@ -184,7 +184,7 @@ def _read_weight(line: Statement, default: tuple[int, bool], limit: int, problem
         return default
     if options[0] != "weight" or len(options) == 1:
         message = "`weight` needs a number" if options[0] == "weight" else f"`{options[0]}` is not an option here"
-        problems.error(line.line, message, "the line is ignored", word=1, suggestion=_ONE_NAME)
+        problems.error(line.line, message, "the line is ignored", word=1, suggestion=_ONE_NAME, removes=line.word)
         return None
     number = parse_integer(options[1], -WEIGHT_MAX - 1, WEIGHT_MAX + 1)
     if isinstance(number, str):

@@ -142,3 +142,32 @@ def test_a_pool_without_real_servers_is_reported_while_it_is_empty() -> None:
     assert dropped_after_reload(dropped, read(EMPTY_POOL), read("\n" + EMPTY_POOL)) == dropped
     assert dropped_after_reload(dropped, read(EMPTY_POOL), read(GOOD)) == {}
     assert dropped_after_reload(dropped, read(EMPTY_POOL), read(edit(GOOD, WEB, ""))) == {}
+
+
+def test_an_old_error_is_not_new_after_the_line_that_it_names_has_moved() -> None:
+    before = GOOD + FOUR
+    after = "\n" + edit(before, "192.0.2.11/24\n", "")
+    assert [problem.message for problem in read(before).problems] != [one.message for one in read(after).problems]
+    assert reload_refusal_for_removals(read(before), read(after)) is None
+
+
+@pytest.mark.parametrize("address", ["", "None", "<no value>"])
+def test_a_pool_whose_only_server_has_no_address_yet_blocks_no_other_pool(address: str) -> None:
+    after = read(edit(GOOD, "10.0.0.1 80", f"{address} 80"))
+    assert reload_refusal_for_removals(read(GOOD), after) is None
+    assert set(dropped_after_reload({}, read(GOOD), after)) == {"192.0.2.10:80"}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "is_refused"),
+    [
+        ("protocol TCP", "protocol TPC", True),
+        ("192.0.2.10 80", "192.0.2,10 80", True),
+        (WEB_SERVER, "", False),
+        ("192.0.2.20 80\n192.0.2.21 80\n", "", False),
+    ],
+)
+def test_the_words_of_a_message_decide_nothing(old: str, new: str, is_refused: bool) -> None:
+    after = read(edit(GOOD, old, new))
+    after = replace(after, problems=tuple(replace(one, message="?", effect="?") for one in after.problems))
+    assert (reload_refusal_for_removals(read(GOOD), after) is not None) is is_refused
