@@ -22,6 +22,14 @@ class CheckFailed(Exception):  # noqa: N818 - a result, not an error
     """The server failed the check. The text has the reason."""
 
 
+class Refused(CheckFailed):
+    """The server has refused the TCP connection."""
+
+
+class NotReached(CheckFailed):
+    """The attempt to open a TCP connection has left this machine, and got no answer from the server."""
+
+
 class WrongAnswer(CheckFailed):
     """The server answered, but not as the check requires. `fail_open` prefers such a server to a silent one."""
 

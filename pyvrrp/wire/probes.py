@@ -24,6 +24,7 @@ ACK: Final = 0x10
 _ETHERNET: Final = Struct("!6s6sH")
 _IPV6: Final = Struct("!IHBB16s16s")
 _TCP: Final = Struct("!HHIIBBHHH")
+_TCP_CHECKSUM_AT: Final = 16
 _UDP: Final = Struct("!HHHH")
 _ECHO: Final = Struct("!BBHI")
 _TTL: Final = 64
@@ -107,10 +108,28 @@ def echo_frame(path: Path, number: int, ttl: int) -> bytes:
 
 
 def tcp_frame(path: Path, source_port: int, port: int, sequence: int, flags: int, acknowledged: int = 0) -> bytes:
+    return _frame(path, TCP, _tcp_header(source_port, port, sequence, flags, acknowledged), _TCP_CHECKSUM_AT)
+
+
+def syn_segment(source: Address, target: Address, source_port: int, port: int, sequence: int) -> bytes:
+    """A SYN for a raw socket, which adds the IP header."""
+    return _with_checksum(source, target, TCP, _tcp_header(source_port, port, sequence, SYN), _TCP_CHECKSUM_AT)
+
+
+def decode_syn_answer(segment: bytes) -> tuple[int, int, bool] | None:
+    """The port that answers a SYN, the sequence number of that SYN, and whether it accepts. None for other segments."""
+    if len(segment) < _TCP.size:
+        return None
+    port, _, _, acknowledged, _, flags, *_ = _TCP.unpack_from(segment)
+    if flags & (SYN | RST | ACK) not in (SYN | ACK, RST | ACK):
+        return None
+    return port, (acknowledged - 1) % 2**32, bool(flags & SYN)
+
+
+def _tcp_header(source_port: int, port: int, sequence: int, flags: int, acknowledged: int = 0) -> bytes:
     options = _MSS_OPTION if flags & SYN else b""
     length = (_TCP.size + len(options)) << 2
-    header = _TCP.pack(source_port, port, sequence, acknowledged, length, flags, 64240, 0, 0)
-    return _frame(path, TCP, header + options, 16)
+    return _TCP.pack(source_port, port, sequence, acknowledged, length, flags, 64240, 0, 0) + options
 
 
 def udp_frame(path: Path, source_port: int, port: int, payload: bytes, ttl: int = _TTL) -> bytes:
@@ -127,17 +146,25 @@ def empty_time_exceeded(version: int) -> bytes:
 def _frame(path: Path, protocol: int, message: bytes, checksum_at: int, ttl: int = _TTL) -> bytes:
     source, target, length = path.source, path.target, len(message)
     if isinstance(source, IPv4Address) and isinstance(target, IPv4Address):
-        kind, pseudo = neighbors.ETHERTYPE_IPV4, pseudo_header4(source, target, protocol, length)
+        kind = neighbors.ETHERTYPE_IPV4
         header = encode_ipv4_header(source, target, 0, length, ttl, 0, protocol)
+    else:
+        kind = neighbors.ETHERTYPE_IPV6
+        header = _IPV6.pack(6 << 28, length, protocol, ttl, source.packed, target.packed)
+    message = _with_checksum(source, target, protocol, message, checksum_at)
+    return _ETHERNET.pack(path.target_mac, path.source_mac, kind) + header + message
+
+
+def _with_checksum(source: Address, target: Address, protocol: int, message: bytes, checksum_at: int) -> bytes:
+    if isinstance(source, IPv4Address) and isinstance(target, IPv4Address):
+        pseudo = pseudo_header4(source, target, protocol, len(message))
     else:
         assert isinstance(source, IPv6Address)
         assert isinstance(target, IPv6Address)
-        kind, pseudo = neighbors.ETHERTYPE_IPV6, pseudo_header6(source, target, protocol, length)
-        header = _IPV6.pack(6 << 28, length, protocol, ttl, source.packed, target.packed)
+        pseudo = pseudo_header6(source, target, protocol, len(message))
     covered = message if protocol == ICMP else pseudo + message
     total = checksum(covered) or (0xFFFF if protocol == UDP else 0)
-    message = message[:checksum_at] + total.to_bytes(2, "big") + message[checksum_at + 2 :]
-    return _ETHERNET.pack(path.target_mac, path.source_mac, kind) + header + message
+    return message[:checksum_at] + total.to_bytes(2, "big") + message[checksum_at + 2 :]
 
 
 def decode(frame: bytes) -> Segment | Unreachable | None:

@@ -9,6 +9,7 @@
 | **Health checks** | |
 | when a check runs, and what its result means; identical checks run once | `check_schedule`, `shared_checks` |
 | HTTP checks; MISC_CHECK; FILE_CHECK and BFD_CHECK | `http_schedule`, `script_schedule`, `tracked_checks` |
+| no new clients for a port that accepts none; when to probe it | `withholding`, `probe_schedule` |
 | **The kernel** | |
 | the IPVS table as a value; keeping it as wanted; describing differences | `ipvs_table`, `reconciler`, `drift` |
 | timeouts and the sync daemon; firewall marks of groups | `ipvs_settings`, `nftables_marks` |

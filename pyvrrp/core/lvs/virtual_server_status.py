@@ -80,6 +80,8 @@ def server_snapshots(virtual: VirtualServerState, kernel: Dump | None) -> Iterat
         snapshot = server.snapshot(endpoint in virtual.pool, destinations.get(endpoint), table_read)
         if virtual.slow_start is not None:
             snapshot = virtual.slow_start.describe(endpoint, snapshot)
+        if virtual.withholding is not None:
+            snapshot = virtual.withholding.describe(endpoint, snapshot)
         if at_threshold and endpoint in at_threshold:
             snapshot = replace(snapshot, at_uthreshold=True)
         yield replace(snapshot, failing_open=True) if virtual.fail_open.uses(endpoint) else snapshot

@@ -232,6 +232,13 @@ def udp_filter(port: int) -> Sequence[Instruction]:
     )
 
 
+def raw_port_filter(version: int, ports: Sequence[int]) -> Sequence[Instruction]:
+    """Create a filter for a raw socket of TCP that keeps the packets to these ports. Only IPv4 has its header there."""
+    skip_header = (LOAD_HEADER_LENGTH if version == 4 else _LOAD_X_IMMEDIATE, 0, 0, 0)
+    comparisons = ((JUMP_EQUAL, len(ports) - index, 0, port) for index, port in enumerate(ports))
+    return (skip_header, (_LOAD_HALF_INDEXED, 0, 0, _PORT_OFFSET), *comparisons, DROP, KEEP)
+
+
 def unmarked_filter(group: IPv4Address, mark: int) -> Sequence[Instruction]:
     """Create a filter for a device (tc) that drops packets to this address unless they have the mark (SO_MARK)."""
     return (

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypeAlias, assert_never
 
-from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome, Passed, WrongAnswer
+from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, NotReached, Outcome, Passed, Refused, WrongAnswer
 from pyvrrp.checkers.runner import Runner
 from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
@@ -31,6 +31,8 @@ from pyvrrp.core.lvs.messages import (
     IpvsRefused,
     LeftInIpvs,
     MarkPackets,
+    PortState,
+    ProbeOnce,
     ReadTable,
     Reconfigured,
     Refusal,
@@ -40,8 +42,11 @@ from pyvrrp.core.lvs.messages import (
     ReportPools,
     ReportRealServer,
     ReportVirtualServer,
+    ReportWithheld,
     StartCheck,
     Started,
+    StartProbes,
+    StopProbes,
     StopRequested,
     TableRead,
     TimePassed,
@@ -82,6 +87,7 @@ if TYPE_CHECKING:
     from pyvrrp.workers.checkers.local_addresses import LocalAddresses
     from pyvrrp.workers.checkers.notifications import LvsNotifications
     from pyvrrp.workers.checkers.packet_marks import PacketMarks
+    from pyvrrp.workers.checkers.port_probes import PortProbes
     from pyvrrp.workers.checkers.silent_pools import SilentPools
     from pyvrrp.workers.sync_device import SyncDeviceWatch
     from pyvrrp.workers.worker import Worker
@@ -96,6 +102,8 @@ LATE: Final[Micros] = 20 * MILLISECOND
 """A longer delay of the timer is reported."""
 SHARE: Final = 50
 """A check begins early by at most this fraction of the shortest check interval."""
+
+_PORT_STATES: Final[Mapping[type[CheckFailed], PortState]] = {Refused: PortState.REFUSES, NotReached: PortState.SILENT}
 
 ReportAction: TypeAlias = ReportRealServer | ReportVirtualServer | ReportChecker | ReportFirstFailure | ReportIpvs
 
@@ -122,6 +130,8 @@ class CheckersRole(Role[LvsSnapshot]):
         )
         self._probes = ServerProbes(worker.log)
         self._unanswered = UnansweredClients(self._uses_nat, self._probes.read)
+        self._port_probes: PortProbes | None = None
+        """Only with `redispatch`, or after a check has failed to connect."""
         self._silent_pools: SilentPools | None = None
         """Only with `fail_open`."""
         self._timer: asyncio.TimerHandle | None = None
@@ -284,6 +294,8 @@ class CheckersRole(Role[LvsSnapshot]):
             self._record.keep((), timeouts=False, sync=False)
         if self._notifications is not None and not self._worker.options.dont_release_ipvs:
             self._notifications.stop(alive)
+        if self._port_probes is not None:
+            self._port_probes.close()
         await self._runner.close()
         if self._files is not None:
             self._files.close()
@@ -518,6 +530,10 @@ class CheckersRole(Role[LvsSnapshot]):
                 self._runner.begin(number, checker)
             case CancelCheck(number):
                 self._runner.cancel(number)
+            case StartProbes() | StopProbes() | ProbeOnce():
+                self._get_port_probes().perform(action)
+            case ReportWithheld():
+                self._worker.state_changed()
             case ReadTable(keys):
                 return self._read(keys)
             case ApplyTable(operations):
@@ -541,6 +557,13 @@ class CheckersRole(Role[LvsSnapshot]):
             case _:
                 assert_never(action)
         return None
+
+    def _get_port_probes(self) -> PortProbes:
+        if self._port_probes is None:
+            from pyvrrp.workers.checkers.port_probes import PortProbes
+
+            self._port_probes = PortProbes(self._process, self._worker.log)
+        return self._port_probes
 
     def _announce(self, action: AnnounceAddresses) -> AnnouncementsApplied | None:
         self._worker.state_changed()
@@ -586,9 +609,8 @@ class CheckersRole(Role[LvsSnapshot]):
                 case Passed(status):
                     self._handle_event(CheckFinished(at, number, None, status))
                 case CheckFailed():
-                    self._handle_event(
-                        CheckFinished(at, number, str(outcome), wrong_answer=isinstance(outcome, WrongAnswer))
-                    )
+                    is_answer, port = isinstance(outcome, WrongAnswer), _PORT_STATES.get(type(outcome))
+                    self._handle_event(CheckFinished(at, number, str(outcome), wrong_answer=is_answer, port=port))
                 case CannotCheck():
                     self._handle_event(CheckNotStarted(at, number, str(outcome)))
                 case _:

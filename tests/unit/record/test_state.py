@@ -109,7 +109,7 @@ def test_each_line_of_the_tables_has_a_place() -> None:
     next(iter(ah.machines)).instance.track_pools(SECOND)
     nat = Router(vrrp_config(instance(track_gateway=True, virtual_ipaddress_excluded=(vip("10.0.0.1/24", "eth1"),))))
     group = Router(vrrp_config(instance(), groups=(SyncGroup(name="G", members=("V",)),)))
-    pool = Announcing(config(announced(real_server(RS1), slow_start=SECOND)), table={}).balancer
+    pool = Announcing(config(announced(real_server(RS1), slow_start=SECOND, redispatch=True)), table={}).balancer
     _, bfd_end, _ = connected()
     (virtual,) = pool.virtual_servers()
     (server,) = virtual.servers.values()

@@ -156,7 +156,8 @@ async def test_a_failed_server_is_removed_and_added_again_after_recovery(
     await hosted.until(lambda: hosted.pool == {one.endpoint, two.endpoint})
     assert hosted.changes > changes
     name = f"[127.0.0.1]:tcp:{one.endpoint.port}"
-    story = [text for text in hosted.texts if name in text]
+    # Whether it was withheld until the retry depends on whether this user may send probes.
+    story = [text for text in hosted.texts if name in text and "new clients" not in text]
     assert story == [
         f"TCP_CHECK on service {name} failed after 1 retries. Reason: connection refused",
         f"Removing service {name} from VS [192.0.2.10]:tcp:80",
