@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import fields
 from enum import StrEnum
+from operator import attrgetter, gt
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
 from pyvrrp.data_classes import frozen
 from pyvrrp.observe.status import Status
 from pyvrrp.terminal import printable, text_width
-from pyvrrp.time_units import SECOND
+from pyvrrp.time_units import SECOND, Micros
 
 
 class Style(StrEnum):
@@ -247,34 +248,61 @@ def short_number(number: float) -> str:
 
 Rate: TypeAlias = tuple[float, ...]
 """The counters of `Traffic`, in its order, per second."""
+_Counters: TypeAlias = dict[tuple[str, str | None], tuple[int, ...]]
+"""The values of `Traffic`, by virtual server and real server."""
+_values: Final = attrgetter(*(field.name for field in fields(Traffic)))
+
+
+_WINDOW: Final[Micros] = 9_800_000
+"""Rates cover about 10 s. A little less, so that a reading that comes early does not make the window longer."""
+_MIN_WINDOW: Final[Micros] = 3_800_000
+"""A shorter time can have one update of the counters, or two."""
+_MIN_STEP: Final[Micros] = 400_000
+"""Readings that are closer to each other add nothing but work."""
 
 
 class Rates:
-    """The rates of the IPVS counters between two statuses.
+    """The rates of the IPVS counters over the last 10 s, or since the reading before if that is older.
 
-    A rate is None if there is no earlier value or if the counter was reset.
+    The kernel updates its counters every 2 s, so two readings in a row give either nothing or too much. Its own rates
+    are whole numbers, and need a minute and more to fall to 0.
     """
 
-    def __init__(self, earlier: Status | None, later: Status) -> None:
-        self._elapsed = (later.taken - earlier.taken) / SECOND if earlier else 0.0
-        self._before = _counters(earlier.lvs) if earlier and earlier.daemon.pid == later.daemon.pid else {}
+    def __init__(self, status: Status, earlier: Rates | None = None) -> None:
+        self.pid: int = status.daemon.pid
+        readings = earlier.readings[:] if earlier is not None and earlier.pid == self.pid else []
+        if len(readings) > 1 and readings[-1][0] - readings[-2][0] < _MIN_STEP:
+            readings.pop()
+        while len(readings) > 1 and status.taken - readings[1][0] >= _WINDOW:
+            del readings[0]
+        self.readings: list[tuple[Micros, _Counters]] = [*readings, (status.taken, _counters(status.lvs))]
+        """Oldest first."""
 
-    def of(self, virtual_server: str, real_server: str | None, now: Traffic | None) -> Rate | None:
-        before = self._before.get((virtual_server, real_server))
-        if now is None or before is None or self._elapsed <= 0:
+    def of(self, virtual_server: str, real_server: str | None = None) -> Rate | None:
+        """None in the first seconds after the start, or after the counters were reset."""
+        times: list[Micros] = []
+        rows: list[tuple[int, ...]] = []
+        for at, counters in reversed(self.readings):
+            row = counters.get((virtual_server, real_server))
+            if row is None or (rows and any(map(gt, row, rows[-1]))):
+                break
+            times.append(at)
+            rows.append(row)
+        if not times or times[0] - times[-1] < _MIN_WINDOW:
             return None
-        grown = [getattr(now, field.name) - getattr(before, field.name) for field in fields(Traffic)]
-        return None if min(grown) < 0 else tuple(growth / self._elapsed for growth in grown)
+        from statistics import linear_regression  # only a watch needs it
+
+        seconds = [(at - times[0]) / SECOND for at in times]
+        growths = ([value - column[-1] for value in column] for column in zip(*rows, strict=True))
+        return tuple(abs(linear_regression(seconds, growth).slope) for growth in growths)  # never -0.0
 
 
-def _counters(lvs: LvsSnapshot | None) -> dict[tuple[str, str | None], Traffic]:
-    if not lvs:
-        return {}
-    counters: dict[tuple[str, str | None], Traffic] = {}
-    for service in lvs.virtual_servers:
+def _counters(lvs: LvsSnapshot | None) -> _Counters:
+    counters: _Counters = {}
+    for service in lvs.virtual_servers if lvs else ():
         if service.traffic is not None:
-            counters[service.name, None] = service.traffic
+            counters[service.name, None] = _values(service.traffic)
         for server in service.real_servers:
             if server.traffic is not None:
-                counters[service.name, server.address] = server.traffic
+                counters[service.name, server.address] = _values(server.traffic)
     return counters

@@ -37,6 +37,7 @@ from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.kernel.process.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.control import ControlError, read_status
+from pyvrrp.observe.layout import Rates
 from pyvrrp.observe.status import Status
 from pyvrrp.runtime.helper_process import frames, log, run, send, start_task
 from pyvrrp.runtime.process_settings import SNMP, limit
@@ -450,9 +451,8 @@ class Agent:
             from pyvrrp.exporters.snmp.mibs.rfc import protocol_errors
 
             errors = protocol_errors(errors, earlier, status)
-        if earlier is not None and status.taken - earlier.taken < SECOND:
-            earlier = None
-        self._source = Source(self._config(settings), status, devices, settings.observers, earlier, errors)
+        rates = Rates(status, None if self._source is None else self._source.rates)
+        self._source = Source(self._config(settings), status, devices, settings.observers, rates, errors)
         self._view = view(self._source)
 
     def stop(self) -> None:

@@ -128,9 +128,9 @@ def test_without_a_terminal_each_update_is_printed(tmp_path: Path) -> None:
         assert EXAMPLE_STATUS.lvs is not None
         service = EXAMPLE_STATUS.lvs.virtual_servers[0]
         assert service.traffic is not None
-        busier = replace(service, traffic=replace(service.traffic, connections=service.traffic.connections + 777))
+        busier = replace(service, traffic=replace(service.traffic, connections=service.traffic.connections + 20 * 777))
         daemon.picture = replace(
-            EXAMPLE_STATUS, taken=NOW + SECOND, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(busier,))
+            EXAMPLE_STATUS, taken=NOW + 20 * SECOND, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(busier,))
         )
         watch.until(" 777 ")
         assert watch.end(signal.SIGINT) == 0

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import reduce
 
 import pytest
 from hypothesis import given
@@ -56,24 +57,62 @@ BEFORE = Traffic(connections=10, in_packets=20, out_packets=30, in_bytes=40, out
 AFTER = Traffic(connections=12, in_packets=24, out_packets=36, in_bytes=1040, out_bytes=50)
 
 
+def rates_of(*statuses: Status) -> Rates:
+    return reduce(lambda rates, status: Rates(status, rates), statuses, None)
+
+
 @pytest.mark.parametrize("server", [None, SERVER])
 def test_rates_between_two_statuses(server: str | None) -> None:
-    rates = Rates(status_at(0, traffic=BEFORE), status_at(2 * SECOND, traffic=AFTER))
-    assert rates.of(NAME, server, AFTER) == (1.0, 2.0, 3.0, 500.0, 0.0)
+    rates = rates_of(status_at(0, traffic=BEFORE), status_at(20 * SECOND, traffic=AFTER))
+    assert rates.of(NAME, server) == pytest.approx((0.1, 0.2, 0.3, 50.0, 0.0))
 
 
 def test_no_rate_without_an_earlier_value() -> None:
-    later = status_at(SECOND, traffic=AFTER)
-    assert Rates(None, later).of(NAME, None, AFTER) is None
-    assert Rates(status_at(0), later).of(NAME, None, AFTER) is None
-    rates = Rates(status_at(0, traffic=BEFORE), later)
-    assert rates.of(NAME, "192.0.2.99:1", AFTER) is None
-    assert rates.of(NAME, None, None) is None
+    later = status_at(4 * SECOND, traffic=AFTER)
+    assert rates_of(later).of(NAME) is None
+    assert rates_of(status_at(0), later).of(NAME) is None
+    assert rates_of(status_at(0, traffic=BEFORE), later).of(NAME, "192.0.2.99:1") is None
+    assert rates_of(status_at(0, traffic=BEFORE), status_at(4 * SECOND)).of(NAME) is None
 
 
-def test_no_rate_after_a_reset_or_without_elapsed_time() -> None:
+def test_no_rate_after_a_reset_or_within_two_updates_of_the_kernel() -> None:
     earlier = status_at(0, traffic=BEFORE)
-    assert Rates(earlier, status_at(SECOND, pid=2, traffic=AFTER)).of(NAME, None, AFTER) is None
-    assert Rates(earlier, status_at(0, traffic=AFTER)).of(NAME, None, AFTER) is None
-    less = replace(AFTER, out_bytes=49)
-    assert Rates(earlier, status_at(SECOND, traffic=less)).of(NAME, None, less) is None
+    assert rates_of(earlier, status_at(4 * SECOND, pid=2, traffic=AFTER)).of(NAME) is None
+    assert rates_of(earlier, status_at(3 * SECOND, traffic=AFTER)).of(NAME) is None
+    reset = status_at(4 * SECOND, traffic=Traffic())
+    assert rates_of(earlier, reset).of(NAME) is None
+    assert rates_of(earlier, reset, status_at(8 * SECOND, traffic=AFTER)).of(NAME)[0] == pytest.approx(3)
+
+
+def watch(every: float, per_second: float, period: float, *, until: float = 1000) -> dict[float, float | None]:
+    """The rate of new connections at each update. The kernel counts every `period` seconds; clients come `until`."""
+    rates, shown = None, {}
+    for number in range(round(60 / every)):
+        now = number * every + 0.3
+        counted = Traffic(connections=2**60 + int(per_second * min(until, now // period * period)))
+        rates = Rates(status_at(round(now * SECOND), traffic=counted), rates)
+        shown[number * every] = (rates.of(NAME) or [None])[0]
+    return shown
+
+
+@pytest.mark.parametrize("period", [2, 2.048])
+@pytest.mark.parametrize("every", [0.25, 1, 1.5, 2, 3, 5, 7, 15])
+def test_rates_are_steady_although_the_kernel_counts_every_two_seconds(every: float, period: float) -> None:
+    """Before Linux 6.2, the period is a little longer. Then one update is sometimes missing in the window."""
+    shown = watch(every, 10, period)
+    tolerance = 0.3 if (every, period) == (2, 2.048) else 0.2
+    assert all(rate == pytest.approx(10, rel=tolerance) for at, rate in shown.items() if at >= 10)
+    assert all(rate == pytest.approx(10, rel=0.3) for at, rate in shown.items() if at >= 4)
+    if (every, period) == (1, 2):
+        assert {round(rate, 6) for at, rate in shown.items() if at >= 10} == {10}
+
+
+def test_a_rate_below_one_is_not_zero() -> None:
+    assert all(rate == pytest.approx(0.3, abs=0.1) for at, rate in watch(1, 0.3, 2).items() if at >= 10)
+
+
+@pytest.mark.parametrize("every", [0.25, 1, 2])
+def test_rates_are_zero_soon_after_the_last_client(every: float) -> None:
+    assert {short_number(rate) for at, rate in watch(every, 5000, 2, until=30).items() if at >= 41} == {
+        short_number(0.0)
+    }

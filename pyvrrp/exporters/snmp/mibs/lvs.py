@@ -80,7 +80,7 @@ class Service:
 
     @property
     def rate(self) -> Rate:
-        return (self.rates.of(self.state.name, None, self.state.traffic) if self.state else None) or _NO_RATE
+        return (self.rates.of(self.state.name) if self.state else None) or _NO_RATE
 
     @property
     def address(self) -> Address | None:
@@ -119,7 +119,7 @@ class Server:
         state, service = self.state, self.service.state
         if state is None or service is None:
             return _NO_RATE
-        return self.service.rates.of(service.name, state.address, state.traffic) or _NO_RATE
+        return self.service.rates.of(service.name, state.address) or _NO_RATE
 
 
 Row: TypeAlias = Service | Server
@@ -438,7 +438,7 @@ def servers(service: Service) -> Iterator[Server]:
 
 
 def tables(source: Source) -> Iterator[Table]:
-    rates = Rates(source.earlier, source.status)
+    rates = source.rates or Rates(source.status)
     services: dict[Oid, Service] = {
         (number,): Service(config, state, rates, source.config.global_defs)
         for number, config, state in source.virtual_servers

@@ -107,7 +107,7 @@ class Changes:
         self._stats = stats
 
     def _lvs(self, source: Source) -> Iterator[Notification]:
-        rates = Rates(None, source.status)
+        rates = Rates(source.status)
         quorums, servers = {}, {}
         for _, config, state in source.virtual_servers:
             if state is None:

@@ -20,6 +20,7 @@ from pyvrrp.model.notify import Notify
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.observe.layout import Rates
 from pyvrrp.observe.status import Status
 
 KEEPALIVED: Final[Oid] = (1, 3, 6, 1, 4, 1, 9586, 100, 5)
@@ -42,8 +43,8 @@ class Source:
     """Network devices by name."""
     observers: Observers
     """The settings that select the tables."""
-    earlier: Status | None = None
-    """The previous status, to compute rates."""
+    rates: Rates | None = None
+    """From this status and those before it."""
     protocol_errors: Mapping[str, int] = field(default_factory=dict)
     """The last protocol error of each instance (vrrpv3StatisticsProtoErrReason)."""
 

@@ -101,7 +101,7 @@ def test_the_last_protocol_error_counts() -> None:
 
 def test_a_virtual_server_without_an_address_shows_both_granularities() -> None:
     mark = replace(virtual_server(real_server(RS1)), key=ServiceKey(AF_INET, None, None, fwmark=5))
-    row = Service(mark, None, Rates(None, EXAMPLE_STATUS), GlobalDefs())
+    row = Service(mark, None, Rates(EXAMPLE_STATUS), GlobalDefs())
     columns = {column.number: column.get(row) for column in VIRTUAL_SERVER if column.number in (15, 51)}
     assert columns == {15: IPv4Address("255.255.255.255"), 51: 0xFFFFFFFF}
 
@@ -116,7 +116,7 @@ def test_a_virtual_server_without_an_address_shows_both_granularities() -> None:
 )
 def test_servers_show_whether_mails_are_sent_about_them(mail: Mail | None, quorum: int, checks: int) -> None:
     definitions = GlobalDefs(mail=mail)
-    service = Service(virtual_server(real_server(RS1)), None, Rates(None, EXAMPLE_STATUS), definitions)
+    service = Service(virtual_server(real_server(RS1)), None, Rates(EXAMPLE_STATUS), definitions)
     (server,) = servers(service)
     found = [
         column.get(row)
