@@ -33,8 +33,6 @@ from pyvrrp.version import find_commit, git
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 PACKAGES = [f"{ROOT}[dbus]"]
-CONSTRAINTS = dict.fromkeys(("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"), (ROOT / "conf/constraints.txt").as_uri())
-"""Unlike options, these variables also pin the build tools. They have a URI, because pip splits them at spaces."""
 PROGRAMS = ("pyvrrp", "pyvrrpd")
 SITE_PACKAGES = f"{PACKAGE[1:]}/lib/python3/site-packages"
 DIST = ROOT / "dist"
@@ -188,6 +186,12 @@ def python_with_pip(directory: Path) -> str:
     return str(directory / "bin/python")
 
 
+def pinned_versions() -> str:
+    """The constraints for pip: those of the tests, but with the packages' own version of typer."""
+    lines = (ROOT / "conf/constraints.txt").read_text().splitlines(keepends=True)
+    return "".join(line for line in lines if not line.startswith("typer==")) + (HERE / "typer.txt").read_text()
+
+
 def add_programs(build: Build, python: str, minors: range) -> None:
     """Create a virtual environment that uses a Python of the distribution."""
     stage = build.stage
@@ -195,7 +199,11 @@ def add_programs(build: Build, python: str, minors: range) -> None:
     library = packages.parent
     pip = [python_with_pip(build.work / "venv"), "-m", "pip", "--disable-pip-version-check", "install", "--quiet"]
     options = ["--no-compile", "--no-warn-script-location", "--no-binary", "dbus-fast", "--target", str(packages)]
-    environment = {**os.environ, **CONSTRAINTS, "SKIP_CYTHON": "1", "PIP_ROOT_USER_ACTION": "ignore"}
+    constraints = build.work / "constraints.txt"
+    constraints.write_text(pinned_versions())
+    # Unlike options, these variables also pin the build tools. They have a URI, because pip splits them at spaces.
+    pins = dict.fromkeys(("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"), constraints.as_uri())
+    environment = {**os.environ, **pins, "SKIP_CYTHON": "1", "PIP_ROOT_USER_ACTION": "ignore"}
     run(*pip, *options, *PACKAGES, environment=environment)
     if compiled := [path.name for path in packages.rglob("*.so")]:
         fail(f"{', '.join(compiled)} works with one version of Python only. Change PACKAGES in {__file__}")

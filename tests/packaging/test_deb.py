@@ -149,7 +149,7 @@ def test_the_libraries_have_their_pinned_versions(package: Path) -> None:
     found = re.findall(r"/(\w+)-([\w.]+)\.dist-info/METADATA", listing)
     bundled = {canonicalize_name(name): version for name, version in found if name != "pyvrrp"}
     assert "typer" in bundled
-    assert bundled == {name: pins().get(name) for name in bundled}
+    assert bundled == {name: pins(of_packages=True).get(name) for name in bundled}
 
 
 def clean_system(release: str) -> Path:

@@ -5,17 +5,16 @@ The directory /job has what changes with the checkout: a virtual environment wit
 
 from __future__ import annotations
 
-import importlib.metadata
 import shlex
 import shutil
 import subprocess
+import tempfile
 import tomllib
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from packaging.requirements import Requirement
-
+from conf.package.contents import pinned_versions
 from tests.platforms.helpers.systems import System, make_disk, need
 
 HERE = Path(__file__).resolve().parent
@@ -60,11 +59,11 @@ BOARDS = {
 
 
 def write_job(job: Path, system: System) -> None:
-    """Fill a directory that the system can use as /job. The packages that pyvrrp needs have no compiled code."""
+    """Fill a directory that the system can use as /job. It gets the libraries of our packages, which serve all CPUs."""
     project = tomllib.loads((CHECKOUT / "pyproject.toml").read_text())["project"]
     packages = _packages(job, system)
     shutil.copytree(CHECKOUT / "pyvrrp", packages / "pyvrrp", ignore=shutil.ignore_patterns("__pycache__"))
-    _copy_requirements(project["dependencies"], packages, set())
+    _install(project["dependencies"], packages)
     for name in ("drain_scenario.py", "linux_4_18.py", "network.py", "scenario.py"):
         shutil.copy(HERE / name, job)
     (job / "pyvenv.cfg").write_text(f"home = {Path(system.python).parent}\n")
@@ -83,17 +82,13 @@ def _packages(job: Path, system: System) -> Path:
     return job / f"lib/python{system.python_version}/site-packages"
 
 
-def _copy_requirements(requirements: Iterable[str], target: Path, copied: set[str]) -> None:
-    for requirement in map(Requirement, requirements):
-        if requirement.name in copied or (requirement.marker and not requirement.marker.evaluate({"extra": ""})):
-            continue
-        copied.add(requirement.name)
-        distribution = importlib.metadata.distribution(requirement.name)
-        for file in distribution.files or ():
-            if file.suffix != ".pyc" and ".." not in file.parts:
-                (target / file).parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(file.locate(), target / file)
-        _copy_requirements(distribution.requires or (), target, copied)
+def _install(requirements: Iterable[str], target: Path) -> None:
+    pip = 'source tests/setup.sh && quietly pip install --no-compile --upgrade "$@"'
+    with tempfile.NamedTemporaryFile("w", suffix=".txt") as constraints:
+        constraints.write(pinned_versions())
+        constraints.flush()
+        options = ["--constraint", constraints.name, "--target", target]
+        subprocess.run(["bash", "-c", pip, "pip", *options, *requirements], cwd=CHECKOUT, check=True)
 
 
 def run_here(system: System, job: Path, command: str, timeout: float) -> str:

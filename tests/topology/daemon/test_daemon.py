@@ -63,7 +63,7 @@ def test_only_modules_that_vrrp_needs_are_imported(lab: Lab, monkeypatch: pytest
     assert {"asyncio", "pyvrrp.workers.vrrp.performer", "pyvrrp.daemon.supervisor"} <= loaded
     roots = {module.partition(".")[0] for module in loaded}
     # asyncio tries to import ssl, which fails. A successful import would load _ssl.
-    assert not roots & {"typer", "click", "rich", "scapy", "pyroute2", "_ssl", "asyncio_dgram"}
+    assert not roots & {"typer", "pydantic", "click", "rich", "scapy", "pyroute2", "_ssl", "asyncio_dgram"}
     assert not [module for module in loaded if module.startswith("pyvrrp.workers.checkers.")]
 
 

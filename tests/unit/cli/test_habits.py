@@ -62,7 +62,8 @@ def test_the_habits_of_each_command(name):
         if word in TIMES or any(unit in (option.metavar or "") for unit in ("SECONDS", "MINUTES", "DURATION")):
             assert option.metavar.strip("[]") == "DURATION", word
             if name != "simulate":  # it reads its durations later, with the same function
-                assert option.type.convert("1m", option, None) == option.type.convert("60", option, None), word
+                context = COMMANDS[name].make_context(name, [], resilient_parsing=True)
+                assert option.process_value(context, "1m") == option.process_value(context, "60"), word
 
 
 @pytest.mark.parametrize(

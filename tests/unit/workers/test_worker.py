@@ -338,7 +338,7 @@ def test_a_worker_loads_its_own_modules_only(role: str) -> None:
     done = subprocess.run([sys.executable, "-c", program, role], capture_output=True, text=True, check=True)
     loaded = done.stdout.split()
     assert f"pyvrrp.workers.{role}.role" in loaded
-    assert not {"typer", "rich", "click", "scapy", "pyroute2", "_ssl", "asyncio_dgram"} & set(loaded)
+    assert not {"typer", "pydantic", "rich", "click", "scapy", "pyroute2", "_ssl", "asyncio_dgram"} & set(loaded)
     assert not [name for name in loaded if name.startswith(OTHERS[role])]
 
 
