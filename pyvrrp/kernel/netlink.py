@@ -1,6 +1,6 @@
 """A small synchronous netlink socket, for rtnetlink and generic netlink.
 
-Only `doctor` uses pyroute2. It is too slow for the daemon; docs/development/architecture.md has the figures. A takeover must
+pyroute2 is too slow for the daemon; docs/development/architecture.md has the figures. A takeover must
 be fast, so this socket sends many messages in one system call, followed by an empty message that only asks for an
 acknowledgement. It lacks NLM_F_REQUEST, so the kernel does nothing else with it. It has the type of the message before
 it, because SELinux judges each message by its type, and does not know NLMSG_NOOP.
