@@ -113,6 +113,7 @@ def pool_metrics(virtual: VirtualServerState, kernel: Dump | None, wanted: Table
     counters = tuple(zip(*present, strict=True)) or ((),) * len(_NOT_IN_KERNEL)
     _, active, inactive, connections, _, _, in_bytes, out_bytes = counters
     weights = [server.shown_weight for server in servers]
+    withheld = virtual.withheld
     return PoolMetrics(
         name=virtual.name,
         virtual_server=_address(virtual),
@@ -125,6 +126,7 @@ def pool_metrics(virtual: VirtualServerState, kernel: Dump | None, wanted: Table
         up=column([int(server.alive) for server in servers]),
         weight=column(weights),
         drained=column([int(server.config.drained) for server in servers]) if 0 in weights else "",
+        withheld=column([int(endpoint in withheld) for endpoint in virtual.servers]) if withheld else "",
         active_connections=column(active),
         inactive_connections=column(inactive),
         connections=column(connections),

@@ -5,12 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, RealServerSnapshot
+from pyvrrp.core.lvs.virtual_server_status import pool_metrics
 from pyvrrp.exporters.web.page.page import status_page
 from pyvrrp.observe import view_lvs
 from pyvrrp.observe.layout import MANY
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.time_units import SECOND
+from tests.unit.core.lvs.helpers.probed_site import ProbedSite, refusing
+from tests.unit.core.lvs.helpers.samples import RS1, RS2, config, real_server, virtual_server
 from tests.unit.observe.helpers.example_status import NOW, SERVER, SERVICE
 from tests.unit.observe.helpers.samples import ALONE, metrics_text, of
 
@@ -62,3 +65,16 @@ def test_the_metric_exists_only_in_a_pool_with_such_a_server() -> None:
 
     assert samples(SERVER) == []
     assert samples(SERVER, WITHHELD) == [f'"{SERVER.address}"}} 0', '"10.0.0.2:80"} 1']
+
+
+def test_the_worker_reports_the_metric_and_no_drift() -> None:
+    site = ProbedSite(config(virtual_server(real_server(RS1), real_server(RS2), redispatch=True)))
+    site.run(3)
+    (virtual,) = site.balancer.virtual_servers()
+    assert pool_metrics(virtual, None, {}).withheld == ""
+    site.ports[RS2] = refusing
+    site.run(0.3)
+    wanted = site.balancer.wanted()
+    metrics = pool_metrics(virtual, site.kernel.dump(wanted), wanted)
+    assert site.weights == [1, 0]
+    assert (metrics.withheld, metrics.up, metrics.weight, metrics.differences) == ("0 1", "1 1", "1 1", 0)
