@@ -217,6 +217,7 @@ class LabControl:
         text = (CONFIGURATIONS / host / "keepalived.conf").read_text()
         if self.runs_pyvrrpd():
             text = text.replace("nopreempt\n", f"nopreempt\n{_OUR_KEYWORDS}")
+            text = text.replace("protocol TCP\n", "protocol TCP\nredispatch\n")
         for slow, quick in _FAST.items() if self.fast else ():
             text = text.replace(slow, quick)
         configuration = Path(RUN, f"{host}.conf")

@@ -383,7 +383,7 @@ class Scenario:
         tries = RETRIES * self.before_retry
         expected = self.limits(tries, tries + self.delay_loop)
         only = took is not None and set(names) == {left}
-        text = f"{dead} is out of both pools after {seconds(took)}, {lost} lost until then; {left} answers all"
+        text = f"{dead} is out of both pools after {seconds(took)}; {left} answers all; {lost} lost"
         if not only:
             text = f"{dead} is out of both pools after {seconds(took)}; then {dict(names)}"
         return Result(ok=only and between(took, expected), text=text, took=took, expected=expected, lost=lost)

@@ -124,6 +124,7 @@ def test_all_acts_and_commands_succeed_and_the_lab_is_removed() -> None:
     assert "director2 waits in FAULT" in acts["cut-off"]["text"]
     assert acts["kill"]["took"] > MASTER_DOWN - 1.3
     assert acts["kill"]["gap"] < acts["kill"]["took"] / 2, "the dead master's kernel goes on forwarding"
+    assert acts["server-down"]["lost"] < 8 or report["slowness"] > 1, "with keepalived, at least 10 are lost"
     assert acts["power-off"]["gap"] > acts["power-off"]["took"] / 2, "without power nobody forwards"
     assert acts["power-off"]["lost"] > 10 or report["slowness"] > 1, "on a slow machine, the client waits longer"
     assert acts["power-off"]["download"]["continued"]
