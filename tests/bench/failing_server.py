@@ -33,7 +33,6 @@ from typing import NamedTuple
 
 from pyvrrp import __version__, api
 from tests.bench.results import ROOT
-from tests.faults.servers import HAPROXY
 from tests.faults.sites import OUR_KEYWORDS
 from tests.kernel.helpers.full_tables import track_connections
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, Daemon
@@ -51,6 +50,21 @@ HEAD = (
     "| file | balancer | stop: failed clients | the last came after | power loss: failed clients | slowest answer |",
     "|---|---|---|---|---|---|",
 )
+HAPROXY = """global
+    maxconn 400
+listen web
+    bind {vip}:{port}
+    mode tcp
+    balance roundrobin
+    option redispatch
+    retries 3
+    option httpchk GET /
+    timeout connect 2s
+    timeout client 60s
+    timeout server 60s
+    default-server check inter 2s fastinter 1s fall 2 rise 1
+"""
+"""With the checks of `pyvrrp init`."""
 
 
 @dataclass(frozen=True)
@@ -204,7 +218,7 @@ class Bed:
     def _start_haproxy(self) -> None:
         (host,), file = self.directors, self.directory / "haproxy.cfg"
         host.add_address("bond1", self.vip)
-        text = HAPROXY.format(socket=self.directory / "haproxy.sock", vip=self.vip, port=self.port, options="")
+        text = HAPROXY.format(vip=self.vip, port=self.port)
         file.write_text(text + "".join(f"    server {s.host.name} {s.address}:{self.port}\n" for s in self.servers))
         process = self.stack.enter_context(subprocess.Popen(host.command("haproxy", "-q", "-db", "-f", str(file))))
         self.stack.callback(process.kill)
