@@ -28,7 +28,7 @@ from typing import Any, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.new_program import replace_program
-from pyvrrp.cli.supported_daemon import daemon_to_change, default_weight
+from pyvrrp.cli.supported_daemon import arguments_for, daemon_to_change, refuse_forgetful_restart
 from pyvrrp.cli.unless_last import UNLESS_LAST, refused_drain
 from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
@@ -255,6 +255,8 @@ class ServerResult:
 
     virtual_servers: tuple[str, ...]
     """The names of the changed virtual servers."""
+    weights: tuple[int, ...] = ()
+    """The weight of the real server in each of them. Empty after `remove_server`, and with a daemon of 0.16.0."""
     file: str | None = None
     """With `save`, the file that has the change."""
     drained: bool = False
@@ -266,7 +268,7 @@ class ServerResult:
     others: bool = False
     """Whether there may be other directors. The command does not affect them."""
     warnings: tuple[str, ...] = ()
-    """Sentences about clients that the scheduler refuses or moves, because the server now has weight 0."""
+    """Sentences about clients that the scheduler refuses or moves, or about a default weight of 0."""
 
 
 def failover(
@@ -441,17 +443,19 @@ def add_server(
     server: str,
     *,
     virtual_server: str,
-    weight: int | None = 1,
+    weight: int | None = None,
     save: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> ServerResult:
-    """Add the real server ``ADDRESS:PORT`` to a virtual server. `weight=None` takes that in the file, or 1.
+    """Add the real server ``ADDRESS:PORT`` to a virtual server.
 
-    Each change of a server lasts until the file changes the servers of its pool. `save` writes it into a file.
+    Without a `weight`, a server of the file gets its weight from there, and any other one the lowest weight above 0 in
+    its pool. With ``lb_algo fo`` or ``ovf``, it gets a lower one, so that it does not replace the active server.
+
+    Each change of a server lasts until the file gives it another weight, or has other servers in its pool. `save`
+    writes the change into a file.
     """
-    if weight is None:
-        weight = default_weight(_find_to_change(socket, netns, part=DAEMON))
     arguments = {"action": "add", "server": server, "virtual_server": virtual_server, "weight": weight, "save": save}
     return _read(ServerResult, _run("server", arguments, socket, netns))
 
@@ -461,12 +465,17 @@ def remove_server(
     *,
     virtual_server: str | None = None,
     save: bool = False,
+    force: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> ServerResult:
-    """Remove a real server from one virtual server, or from all."""
+    """Remove a real server from one virtual server, or from all.
+
+    It raises RefusedError and changes nothing if the server is the last one that serves in a pool, unless `force` is
+    true. If another server of that pool was just added, the function first waits for its checks, for up to 30 s.
+    """
     arguments = {"action": "remove", "server": server, "virtual_server": virtual_server, "save": save}
-    return _read(ServerResult, _run("server", arguments, socket, netns))
+    return _read(ServerResult, _run("server", {**arguments, "force": force}, socket, netns))
 
 
 def set_weight(
@@ -475,12 +484,16 @@ def set_weight(
     *,
     virtual_server: str | None = None,
     save: bool = False,
+    force: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> ServerResult:
-    """Change the weight of a real server in one virtual server, or in all."""
+    """Change the weight of a real server in one virtual server, or in all.
+
+    The weight 0 is refused for the last server that serves in a pool, as in `remove_server`, unless `force` is true.
+    """
     arguments = {"action": "weight", "server": server, "virtual_server": virtual_server, "weight": weight, "save": save}
-    return _read(ServerResult, _run("server", arguments, socket, netns))
+    return _read(ServerResult, _run("server", {**arguments, "force": force}, socket, netns))
 
 
 def reload(
@@ -522,7 +535,7 @@ def command(name: str, /, *, socket: StrPath | None = None, netns: str | None = 
     - `failover`, `resume`: `name`, `drain`, `force`, and `**{"allow-database": True}`
     - `drain`, `undrain`: `server` and `**{"from": VIRTUAL_SERVER}`, or `director`. `drain` also takes `force`, or
       `**{"unless-last": True}`, with which the result has a `refusal` if nothing was drained
-    - `server`: `action` (`add`, `remove` or `weight`), `server`, `virtual_server`, `weight`, `save`
+    - `server`: `action` (`add`, `remove` or `weight`), `server`, `virtual_server`, `weight`, `save`, `force`
     - `reload`: `plan`, `previous`
 
     A failover that nobody takes over and a refused reload raise no error here: read `outcome` and `applied` in the
@@ -544,7 +557,10 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
     daemon = find(socket, netns, part=OVERVIEW if is_checked else DAEMON)
     if is_checked:
         check_successor(daemon.status, arguments["name"])
+    if name == "restart":
+        refuse_forgetful_restart(daemon)
     problems: list[str] = []
+    arguments = arguments_for(daemon, name, arguments)
     result = run_command(daemon.path, name, arguments, COMMAND_TIMEOUT_SECONDS, problems.append)
     for text in problems:
         warnings.warn(text, RuntimeWarning, stacklevel=3)

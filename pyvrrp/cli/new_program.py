@@ -6,6 +6,7 @@ import os
 import time
 from typing import Final
 
+from pyvrrp.cli.supported_daemon import refuse_forgetful_restart
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.control import (
     NoDaemonError,
@@ -27,6 +28,7 @@ _SOCKET_GRACE_SECONDS: Final = 3.0
 
 def replace_program(daemon: FoundDaemon) -> str:
     """Restart the daemon. Returns the message for the user. Raises ControlError."""
+    refuse_forgetful_restart(daemon)
     run_command(daemon.path, "restart")
     try:
         after = _wait_for_successor(daemon.path, daemon.status)

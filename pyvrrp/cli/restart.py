@@ -7,7 +7,7 @@ from dataclasses import replace
 from pyvrrp.cli.new_program import replace_program
 from pyvrrp.cli.output import REFUSED, fail, print_error, print_json, say, showing_waits
 from pyvrrp.cli.reload import ask_for_reload, print_plan
-from pyvrrp.cli.supported_daemon import daemon_to_change
+from pyvrrp.cli.supported_daemon import daemon_to_change, refuse_forgetful_restart
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import (
     SOCKET_DIRECTORY,
@@ -52,6 +52,7 @@ def restart(
 
 def _ask_for_program(daemon: FoundDaemon) -> str:
     """Let the daemon try the installed program, and return its name. Raises RefusedError if it cannot take over."""
+    refuse_forgetful_restart(daemon)
     answer = run_command(daemon.path, "restart", {"plan": True})
     assert isinstance(answer, dict)
     return str(answer["program"])

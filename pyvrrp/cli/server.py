@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from shlex import quote
+from typing import TYPE_CHECKING
 
 from pyvrrp.cli.daemon_commands import call, prints_errors
 from pyvrrp.cli.drain import print_warnings, warn_of_lost_services
 from pyvrrp.cli.output import say
-from pyvrrp.cli.supported_daemon import daemon_to_change, default_weight
-from pyvrrp.observe.control import DAEMON
+
+if TYPE_CHECKING:
+    from pyvrrp.observe.codec import JSON
 
 _DONE = {"add": "added to", "remove": "removed from", "weight": "changed in"}
 
@@ -21,32 +23,30 @@ def change(
     virtual_server: str | None,
     weight: int | None = None,
     save: bool,
+    force: bool = False,
     socket: str | None,
     netns: str | None,
 ) -> int:
     """`action`: add, remove or weight. Returns the exit status."""
-    if action == "add" and weight is None:
-        weight = default_weight(daemon_to_change(socket=socket, netns=netns, part=DAEMON))
-    arguments = {
+    arguments: dict[str, JSON] = {
         "action": action,
         "server": server,
         "virtual_server": virtual_server,
         "weight": weight,
         "save": save,
     }
+    if force:
+        arguments["force"] = True
     result = call("server", arguments, socket=socket, netns=netns)
     assert isinstance(result, dict)
-    assert isinstance(result["virtual_servers"], list)
-    names = ", ".join(map(str, result["virtual_servers"]))
     if save:
         kept = f"Saved in {result['file']}"
-    elif result.get("differs"):
-        kept = "That lasts until the file changes the servers of the pool"
-    elif "differs" in result:
-        kept = "The pool has the servers of the file"
+    elif result["differs"]:
+        kept = "That lasts until the file changes this server, or has other servers in the pool"
     else:
-        kept = "The running daemon forgets that at its next reload or restart"
-    say(f"{server} {_DONE[action]} {names}. {kept}")
+        kept = "The pool has the servers of the file"
+    weights = result.get("weights") if action == "add" else None  # 0.16.0 does not name them
+    say(f"{server} {_DONE[action]} {_name_pools(result['virtual_servers'], weights)}. {kept}")
     if result.get("others"):
         say("Other directors are not affected. Run the same command there")
     warn_of_lost_services(result.get("alone", []))
@@ -56,3 +56,10 @@ def change(
     if result.get("drained"):
         say(f"{server} is drained and gets no new connections until you run: pyvrrp undrain {quote(server)}")
     return 0
+
+
+def _name_pools(names: JSON, weights: JSON) -> str:
+    assert isinstance(names, list)
+    if not isinstance(weights, list):
+        return ", ".join(map(str, names))
+    return ", ".join(f"{name} with weight {weight}" for name, weight in zip(names, weights, strict=True))

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from pyvrrp.config.language.source import Source
     from pyvrrp.config.scripts import ScriptUse
     from pyvrrp.config.vrrp.authentication import KeyFile
+    from pyvrrp.model.lvs import VirtualServer
 
 
 @frozen
@@ -56,6 +57,8 @@ class Loaded:
     idle_scripts: tuple[ScriptUse, ...] = ()
     """The scripts that read a FIFO for which nothing has events. keepalived does not check their files, but a
     worker without work starts them. They are not in `scripts`."""
+    block_pools: tuple[VirtualServer, ...] | None = None
+    """The virtual servers before the lines of server_changes have changed them. None without such a block."""
     source: Source | None = None
     """The text, only while a reload looks for what its errors would remove."""
 
@@ -63,6 +66,11 @@ class Loaded:
     def fatal(self) -> tuple[ConfigProblem, ...]:
         """Problems with which the daemon does not start."""
         return tuple(problem for problem in self.problems if problem.severity is Severity.FATAL)
+
+    @property
+    def unchanged_pools(self) -> tuple[VirtualServer, ...]:
+        """The virtual servers as their own blocks describe them."""
+        return self.config.virtual_servers if self.block_pools is None else self.block_pools
 
     def with_problems(self, found: Iterable[ConfigProblem]) -> Loaded:
         return replace(self, problems=tuple(join_causes((*self.problems, *found), len(self.problems))))
@@ -80,7 +88,8 @@ class Loaded:
             replace(instance, track_script=tuple(track for track in instance.track_script if track.name in names))
             for instance in config.vrrp_instances
         )
-        return replace(self, config=replace(config, vrrp_instances=instances))
+        block_pools = _remove(self.block_pools, refused)
+        return replace(self, config=replace(config, vrrp_instances=instances), block_pools=block_pools)
 
 
 def _remove(part: Any, refused: Collection[Command]) -> Any:

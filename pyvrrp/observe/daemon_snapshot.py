@@ -75,7 +75,9 @@ class DaemonSnapshot:
     reloads: tuple[tuple[str, int], ...] = ()
     """Number of reloads since the start, by result."""
     unsaved: str | None = None
-    """Why a restart forgets what commands such as `pyvrrp failover` have set; None if it does not."""
+    """Why a stop forgets what commands such as `pyvrrp failover` have set; None if it does not."""
+    lost_settings: str | None = None
+    """Why settings of such commands may be missing: their file was damaged, or its disk hangs. None if all is well."""
     own_program: bool = False
     """Always true: the daemon has a copy of its program, so all commands work after an upgrade of the files."""
     python: str | None = None

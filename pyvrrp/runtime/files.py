@@ -6,6 +6,7 @@ import errno
 import fcntl
 import grp
 import os
+import re
 import signal
 import struct
 from collections.abc import Callable, Collection, Mapping, Sequence
@@ -319,6 +320,29 @@ def write_file(path: str, data: bytes, *, group_reads: bool = False, sync: bool 
             with suppress(OSError):
                 os.unlink(temporary)
             raise
+    if sync:
+        sync_directory(os.path.dirname(path))
+
+
+def sync_directory(path: str) -> None:
+    """Wait until the disk has the names in a directory, so that a power failure undoes no rename. Raises OSError."""
+    descriptor = os.open(path or ".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        os.fsync(descriptor)
+    except OSError as error:
+        if error.errno != errno.EINVAL:  # some file systems cannot do it
+            raise
+    finally:
+        os.close(descriptor)
+
+
+def remove_temporary_files(path: str) -> None:
+    """Remove what killed calls of `write_file` have left. A call that still waits for the disk then fails."""
+    directory, name = os.path.split(path)
+    with suppress(OSError):
+        for other in os.listdir(directory):
+            if re.fullmatch(rf"\.{re.escape(name)}\.\d+\.[0-9a-f]{{16}}", other):
+                os.unlink(os.path.join(directory, other))
 
 
 def write_text(path: str, text: str) -> None:

@@ -69,6 +69,7 @@ class StatusReader:
     ) -> None:
         self.last_reload: str | None = None
         self.unsaved: str | None = None
+        self.lost_settings: str | None = None
         self.dropped: Mapping[str, frozenset[str]] = {}
         """The last result of `dropped_after_reload`."""
         self.server_changes: tuple[ServerChangeSnapshot, ...] = ()
@@ -160,6 +161,7 @@ class StatusReader:
             workers=workers,
             last_reload=self.last_reload,
             unsaved=self.unsaved,
+            lost_settings=self.lost_settings,
             last_reload_result=self._last_reload_result,
             reloads=tuple(self._reloads.items()),
             own_program=True,

@@ -6,9 +6,11 @@ does not matter. The last line about a server counts.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from functools import cached_property
 
 from pyvrrp.config.language.arguments import parse_integer
 from pyvrrp.config.language.parser import parse
@@ -41,16 +43,36 @@ def read_changes(
             problems.error(line.line, str(error), "the line is ignored")
         else:
             found[change.server, change.virtual_server] = line, change
-    changes = []
+    lines = {change: line for line, change in found.values()}
+
+    def ignore(change: ServerChange, error: ChangeError) -> None:
+        problems.error(lines[change].line, str(error), "the line is ignored")
+
+    return apply_lines(virtual_servers, lines, ignore)
+
+
+def apply_lines(
+    virtual_servers: tuple[VirtualServer, ...],
+    changes: Iterable[ServerChange],
+    failed: Callable[[ServerChange, ChangeError], None],
+) -> tuple[tuple[VirtualServer, ...], tuple[ServerChange, ...]]:
+    """Return the virtual servers with the possible changes, and these changes. `failed` gets each other one."""
+    index = PoolIndex(virtual_servers)
+    editors: dict[int, PoolEditor] = {}
+    applied = []
     # Removals come last, because a virtual server needs a real server at any time.
-    for line, change in sorted(found.values(), key=lambda entry: entry[1].weight is None):
+    for change in sorted(changes, key=lambda change: change.weight is None):
         try:
-            virtual_servers = apply_changes(virtual_servers, (change,))
+            place = index.place_of(change)
+            if place not in editors:
+                editors[place] = PoolEditor(virtual_servers[place])
+            editors[place].change(change.server, change.weight)
         except ChangeError as error:
-            problems.error(line.line, str(error), "the line is ignored")
+            failed(change, error)
         else:
-            changes.append(change)
-    return virtual_servers, tuple(changes)
+            applied.append(change)
+    changed = (editors[place].pool() if place in editors else same for place, same in enumerate(virtual_servers))
+    return tuple(changed), tuple(applied)
 
 
 def find_changes(source: Source) -> Iterator[tuple[ServerChange, Line]]:
@@ -88,70 +110,74 @@ def format_change(change: ServerChange) -> str:
     return f"{change.server} {what} {change.virtual_server}"
 
 
-def apply_changes(
-    virtual_servers: tuple[VirtualServer, ...], changes: Iterable[ServerChange]
-) -> tuple[VirtualServer, ...]:
-    """The virtual servers with these changes. Raises ChangeError if one is not possible."""
-    changed = list(virtual_servers)
-    for change in changes:
-        place = place_of(changed, change)
-        virtual = changed[place]
-        changed[place] = replace(virtual, real_servers=RealServers(_changed(virtual, change)))
-    return tuple(changed)
+class PoolIndex:
+    """Finds the virtual server that a change is for."""
+
+    def __init__(self, virtual_servers: Iterable[VirtualServer]) -> None:
+        self._by_name: defaultdict[str, list[tuple[int, ServiceKey]]] = defaultdict(list)
+        for place, virtual in enumerate(virtual_servers):
+            self._by_name[str(virtual.key)].append((place, virtual.key))
+
+    def place_of(self, change: ServerChange) -> int:
+        """Return its index. Raises ChangeError if there is none."""
+        for place, key in self._by_name[change.virtual_server]:
+            if not key.fwmark or key.family == family(change.server.address):  # a mark can have one for each family
+                return place
+        raise ChangeError(f"there is no virtual server {change.virtual_server}")
 
 
-def place_of(virtual_servers: Iterable[VirtualServer], change: ServerChange) -> int:
-    """The index of the virtual server that the change is for. Raises ChangeError if there is none."""
-    for place, virtual in enumerate(virtual_servers):
-        if _applies_to(virtual.key, change):
-            return place
-    raise ChangeError(f"there is no virtual server {change.virtual_server}")
+class PoolEditor:
+    """Changes the real servers of one virtual server. A change costs the same in a pool of any size."""
 
+    def __init__(self, virtual: VirtualServer) -> None:
+        self._virtual = virtual
+        self.servers = {server.endpoint: server for server in virtual.real_servers}
 
-def _applies_to(key: ServiceKey, change: ServerChange) -> bool:
-    """Whether the change is for this virtual server. A firewall mark can have one for each address family."""
-    same_family = not key.fwmark or key.family == family(change.server.address)
-    return same_family and str(key) == change.virtual_server
+    def change(self, endpoint: Endpoint, weight: int | None) -> None:
+        """Give the pool this server with this weight. None removes it. Raises ChangeError if that is not possible."""
+        if weight is not None:
+            server = self.servers.get(endpoint) or self._new_server(endpoint)
+            self.servers[endpoint] = replace(server, weight=weight, zeroed_by_command=weight == 0)
+        elif self.servers.keys() == {endpoint}:
+            raise ChangeError(f"{endpoint} is the last real server of {self._virtual.key}, which needs one")
+        else:
+            self.servers.pop(endpoint, None)
 
+    def pool(self) -> VirtualServer:
+        return replace(self._virtual, real_servers=RealServers(self.servers.values()))
 
-def _changed(virtual: VirtualServer, change: ServerChange) -> tuple[RealServer, ...]:
-    servers, weight = virtual.real_servers, change.weight
-    others = tuple(server for server in servers if server.endpoint != change.server)
-    if weight is None:
-        if not others:
-            raise ChangeError(f"{change.server} is the last real server of {virtual.key}, which needs one")
-        return others
-    if len(others) == len(servers):
-        return (*servers, with_weight(new_server(virtual, change.server), weight))
-    return tuple(with_weight(server, weight) if server.endpoint == change.server else server for server in servers)
+    @cached_property
+    def _model(self) -> RealServer | None:
+        """The first real server whose checks fit another address too."""
+        for server in self._virtual.real_servers:
+            if not server.tracked_checks and all(_checks_itself(server, checker) for checker in server.checkers):
+                return server
+        return None
 
-
-def with_weight(server: RealServer, weight: int) -> RealServer:
-    return replace(server, weight=weight, zeroed_by_command=weight == 0)
-
-
-def new_server(virtual: VirtualServer, endpoint: Endpoint) -> RealServer:
-    """A real server with the settings and checks of another one of the same virtual server."""
-    for model in virtual.real_servers:
-        checkers = [_for_server(checker, model.endpoint, endpoint) for checker in model.checkers]
-        kept = tuple(checker for checker in checkers if checker is not None)
-        if model.tracked_checks or len(kept) < len(checkers):
-            continue
+    def _new_server(self, endpoint: Endpoint) -> RealServer:
+        """A real server with the settings and checks of another one of the same virtual server."""
+        model = self._model
+        if model is None:
+            raise ChangeError(
+                f"no real server of {self._virtual.key} has checks that fit {endpoint} too (scripts, files, BFD"
+                " sessions and checks of other addresses do not): write a real_server block"
+            )
         if model.endpoint.address.version != endpoint.address.version:
             raise ChangeError(f"{endpoint} is not of the same address family as {model.endpoint}")
         if model.forwarding is not Forwarding.NAT and model.endpoint.port != endpoint.port:
             raise ChangeError(f"with {model.forwarding.name} the port is that of the virtual server")
-        return replace(model, endpoint=endpoint, checkers=kept, snmp_name=None, drained=False)
-    raise ChangeError(
-        f"no real server of {virtual.key} has checks that fit {endpoint} too (scripts, files, BFD sessions and checks"
-        " of other addresses do not): write a real_server block"
-    )
+        checkers = tuple(_for_server(checker, model.endpoint, endpoint) for checker in model.checkers)
+        return replace(model, endpoint=endpoint, checkers=checkers, snmp_name=None, drained=False)
 
 
-def _for_server(checker: Checker, old: Endpoint, new: Endpoint) -> Checker | None:
-    """Copy a check for another server. Returns None if it does not check the server's own address."""
-    if not isinstance(checker, NetworkCheck) or checker.connect.target.address != old.address:
-        return None
+def _checks_itself(server: RealServer, checker: Checker) -> bool:
+    """Whether the check connects to the server's own address."""
+    return isinstance(checker, NetworkCheck) and checker.connect.target.address == server.endpoint.address
+
+
+def _for_server(checker: Checker, old: Endpoint, new: Endpoint) -> Checker:
+    """Copy a check of the server's own address for another server."""
+    assert isinstance(checker, NetworkCheck)
     target = checker.connect.target
     port = new.port if target.port == old.port else target.port
     return replace(checker, connect=replace(checker.connect, target=Endpoint(new.address, port)))

@@ -10,6 +10,8 @@ from pyvrrp.model.lvs import VirtualServer
 
 UNPROVEN: Final = "?"
 """In the worker's report on health, this is before each server that is up without having passed all its checks."""
+UNCHECKED: Final = "+"
+"""The same for each server that is down only because it has not passed its first checks yet."""
 
 
 class ServerState(StrEnum):

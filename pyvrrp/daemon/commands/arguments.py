@@ -51,6 +51,8 @@ def _check_action(action: str, given: Mapping[str, object]) -> None:
             raise _refusal(f"server {action} needs the argument {name}")
     if action == "remove" and "weight" in given:
         raise _refusal("server remove has no argument 'weight'")
+    if action == "add" and "force" in given:
+        raise _refusal("server add has no argument 'force'")
 
 
 def _has_type(value: object, wanted: type) -> bool:

@@ -30,9 +30,9 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
     previous = arguments.get("previous") is True
     if arguments.get("plan") is True:
         return await plan(running, previous=previous)
-    before = running.config
     result = await (running.undo_reload() if previous else running.reload())
-    return await _report(running, before, running.config, applied=result.applied, problems=result.problems)
+    before, after = result.before or running.config, result.after or running.config
+    return await _report(running, before, after, applied=result.applied, problems=result.problems)
 
 
 async def plan(running: RunningConfig, substitute: Files | None = None, *, previous: bool = False) -> JSON:
@@ -43,7 +43,8 @@ async def plan(running: RunningConfig, substitute: Files | None = None, *, previ
     before, messages = running.config, tuple(lasting_problems(loaded.problems))
     if reason is not None:
         return await _report(running, before, before, applied=False, problems=(reason,), messages=messages)
-    return await _report(running, before, running.plan(loaded, is_previous=previous), applied=None, messages=messages)
+    after, _ = running.plan(loaded, is_previous=previous)
+    return await _report(running, before, after, applied=None, messages=messages)
 
 
 async def _report(

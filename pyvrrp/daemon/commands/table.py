@@ -222,7 +222,7 @@ async def _restart(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command(
     "server",
-    {"action": str, "server": str, "virtual_server": str, "weight": int, "save": bool},
+    {"action": str, "server": str, "virtual_server": str, "weight": int, "save": bool, "force": bool},
 )
 async def _server(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.extensions.real_servers import server_command as server

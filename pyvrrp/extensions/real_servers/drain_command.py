@@ -17,10 +17,11 @@ from pyvrrp.extensions.real_servers.drains import NotNowError, save, saved
 from pyvrrp.extensions.real_servers.lookup import check_server, find, machine_or_server_name
 from pyvrrp.extensions.real_servers.orders import decide, log_drains, save_and_share
 from pyvrrp.extensions.real_servers.pools import (
+    read_health,
     scheduler_warnings,
     sorry_server_warnings,
+    unserved_pools,
     why_scheduler_refuses,
-    without_server,
 )
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.observe.control import BadRequestError
@@ -100,7 +101,7 @@ async def run(
         "server": server,
         "virtual_servers": [str(virtual.key) for virtual in found],
         "was_drained": all(real.drained for real in reals),
-        "alone": await without_server(running, found),
+        "alone": unserved_pools(await read_health(running), found),
         "others": bool(running.config.vrrp_instances) or any(virtual.announce for virtual in found),
         "persistence": 0 if _forgets_clients() else max((virtual.persistence_timeout for virtual in found), default=0),
         "warnings": warnings,

@@ -1,11 +1,13 @@
-"""Finds the virtual servers and the ports for `pyvrrp server add`."""
+"""Finds the virtual servers, the ports and the weights for `pyvrrp server add`."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from ipaddress import ip_address
-from typing import TYPE_CHECKING
+from shlex import quote
+from typing import TYPE_CHECKING, Final
 
+from pyvrrp.extensions.real_servers.pools import read_health, serving_members
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.supervision.command_names import describe_known
@@ -15,6 +17,11 @@ if TYPE_CHECKING:
     from pyvrrp.model.config import Config
     from pyvrrp.model.lvs import VirtualServer
     from pyvrrp.net import Address
+    from pyvrrp.observe.codec import JSON
+    from pyvrrp.supervision.reload.running_config import RunningConfig
+
+_BY_PRIORITY: Final = frozenset({"fo", "ovf"})
+"""The schedulers that choose the server with the highest weight. Of equal ones, IPVS takes the newest."""
 
 
 def new_places(config: Config, server: str, virtual_name: str | None) -> list[tuple[VirtualServer, Endpoint]]:
@@ -43,6 +50,50 @@ def new_places(config: Config, server: str, virtual_name: str | None) -> list[tu
     if not missing:
         raise BadRequestError(f"{server} is a real server of {virtuals[0].key} already")
     return missing
+
+
+async def default_weights(
+    running: RunningConfig, places: Sequence[tuple[VirtualServer, Endpoint]]
+) -> tuple[list[int], list[JSON]]:
+    """Return the weight for each new server, and warnings. A server of the file gets its weight from there."""
+    files, keys = running.from_files, {virtual.key for virtual, _ in places}
+    in_file = {
+        (virtual.key, endpoint): real.weight
+        for virtual in (*files.unchanged_pools, *files.config.virtual_servers)
+        if virtual.key in keys
+        for endpoint, real in virtual.real_servers.places()
+    }
+    has_priorities = any(virtual.scheduler in _BY_PRIORITY for virtual, _ in places)
+    health = await read_health(running) if has_priorities else None
+    weights: list[int] = []
+    warnings: list[JSON] = []
+    for virtual, server in places:
+        if (virtual.key, server) in in_file:
+            weight = in_file[virtual.key, server]
+        elif health is None or virtual.scheduler not in _BY_PRIORITY:
+            weight = _lowest_weight(virtual) or 1
+        elif not (weight := _standby_weight(virtual, serving_members(health, virtual))):
+            warnings.append(
+                f"{server} has weight 0 and gets no connections: {virtual.key.endpoint or virtual.key} uses lb_algo"
+                f" {virtual.scheduler}, and with weight 1 it would replace a server that has weight 1. Raise the"
+                f" weights of the other servers, then run: pyvrrp server weight {quote(str(server))} 1"
+            )
+        weights.append(weight)
+    return weights, warnings
+
+
+def _lowest_weight(virtual: VirtualServer) -> int | None:
+    return min((real.weight for real in virtual.real_servers.kinds() if real.weight), default=None)
+
+
+def _standby_weight(virtual: VirtualServer, serving: Collection[str]) -> int:
+    """The weight for the last place in the order. If 1 is taken, it is shared only while a better server is active."""
+    lowest = _lowest_weight(virtual)
+    if lowest is None:
+        return 1
+    if lowest > 1:
+        return lowest - 1
+    return int(any(real.weight > 1 and str(endpoint) in serving for endpoint, real in virtual.real_servers.places()))
 
 
 def _endpoints(virtual: VirtualServer) -> list[Endpoint]:

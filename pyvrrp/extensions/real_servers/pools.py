@@ -9,7 +9,7 @@ from dataclasses import field
 from typing import TYPE_CHECKING
 
 from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
-from pyvrrp.core.lvs.serving import UNPROVEN, health_name, parse_health
+from pyvrrp.core.lvs.serving import UNCHECKED, UNPROVEN, health_name, parse_health
 from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.real_servers.drains import saved
 from pyvrrp.extensions.real_servers.ftp_sessions import transfer_warnings
@@ -36,6 +36,8 @@ class Health:
     """The servers to which a check has given the weight 0."""
     unproven: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """See `Pool.unproven`."""
+    unchecked: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """The servers that are down only because they have not passed their first checks yet."""
     suspended: frozenset[str] = frozenset()
     """The pools whose checks `ha_suspend` has stopped, by their names in the log."""
     runs_checks: bool = True
@@ -77,12 +79,15 @@ async def read_health(running: RunningConfig) -> Health:
         return Health()
     report = json.loads(text)
     health = Health(suspended=frozenset(report.get("suspended", ())))
+    marked = {UNPROVEN: health.unproven, UNCHECKED: health.unchecked}
     # A firewall mark has the same name for IPv4 and IPv6.
     for name, addresses, results, *remarks in report["virtual_servers"]:
         health.up[name].update(server for server, is_up in parse_health(addresses, results).items() if is_up)
         for remark in remarks:
-            servers = health.unproven if remark.startswith(UNPROVEN) else health.weightless
-            servers[name].add(remark.removeprefix(UNPROVEN))
+            if remark[0] in marked:
+                marked[remark[0]][name].add(remark[1:])
+            else:
+                health.weightless[name].add(remark)
     return health
 
 
@@ -101,18 +106,18 @@ def why_last(
     return Drains(saved(running), pools).why_last({str(real.endpoint) for _, real in found}, pools, protection)
 
 
-async def without_server(running: RunningConfig, virtuals: Iterable[VirtualServer]) -> list[JSON]:
+def unserved_pools(health: Health, virtuals: Iterable[VirtualServer]) -> list[JSON]:
     """The names of those virtual servers in which no real server takes new connections."""
-    health = await read_health(running)
-    names: list[JSON] = []
-    for virtual in virtuals:
-        members = health.pool(virtual).members()
-        for endpoint, real in virtual.real_servers.places():
-            if real.drained:
-                members.drain(str(endpoint))
-        if not members.serving:
-            names.append(str(virtual.key.endpoint or virtual.key))
-    return names
+    return [str(virtual.key.endpoint or virtual.key) for virtual in virtuals if not serving_members(health, virtual)]
+
+
+def serving_members(health: Health, virtual: VirtualServer) -> set[str]:
+    """The real servers that take new connections."""
+    members = health.pool(virtual).members()
+    for endpoint, real in virtual.real_servers.places():
+        if real.drained:
+            members.drain(str(endpoint))
+    return members.serving
 
 
 def why_scheduler_refuses(servers: Iterable[tuple[VirtualServer, RealServer]]) -> str | None:
@@ -129,7 +134,7 @@ def scheduler_warnings(servers: Iterable[tuple[VirtualServer, Endpoint, int]]) -
     warnings: list[str] = []
     for virtual, server, weight in servers:
         warnings += transfer_warnings(virtual)
-        if len(virtual.real_servers) < 2:  # `without_server` reports it
+        if len(virtual.real_servers) < 2:  # `unserved_pools` reports it
             continue
         name, scheduler = virtual.key.endpoint or virtual.key, virtual.scheduler
         if scheduler in WITHOUT_FALLBACK:

@@ -1,106 +1,126 @@
 """Adds real servers to virtual servers, removes them, or changes their weights.
 
-The daemon keeps a change until the file changes the servers of its pool (`reload.server_overrides`). With `save`, the
-change is written to a file that the configuration must include. Its lines in the block server_changes describe the
-desired state of a server. So a reload leads to the same result.
+The daemon keeps a change until the file changes that server or its pool (`reload.server_overrides`). With `save`, the
+change becomes a part of the files (`saved_servers`).
+
+A command reads, decides, writes and, after a failure, undoes in one turn. No reload or other change comes in between.
 """
 
 from __future__ import annotations
 
-import os
-import stat
-from codecs import BOM_UTF8
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final, NamedTuple
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple, NoReturn
 
-from pyvrrp.config.expand import SERVERS_FILE
-from pyvrrp.config.language.decoding import decode_file, why_not_plain_text
-from pyvrrp.config.lvs.server_changes import (
-    BLOCK,
-    ChangeError,
-    apply_changes,
-    find_changes,
-    format_change,
-    parse_change,
-    place_of,
-)
+from pyvrrp.config.lvs.server_changes import ChangeError, PoolIndex, parse_change
+from pyvrrp.core.lvs.drain_orders import Protection
 from pyvrrp.core.notes import Level
+from pyvrrp.extensions.real_servers.drains import NotNowError
+from pyvrrp.extensions.real_servers.last_server import after_first_checks, refuse_last
 from pyvrrp.extensions.real_servers.lookup import check_server, machine_or_server_name
-from pyvrrp.extensions.real_servers.new_servers import new_places
-from pyvrrp.extensions.real_servers.pools import scheduler_warnings, without_server
-from pyvrrp.kernel.config_files import expand_pattern
-from pyvrrp.model.lvs import ServerChange
+from pyvrrp.extensions.real_servers.new_servers import default_weights, new_places
+from pyvrrp.extensions.real_servers.pools import read_health, scheduler_warnings, unserved_pools
+from pyvrrp.extensions.real_servers.saved_servers import SavedServers
 from pyvrrp.model.packed_servers import RealServers
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.runtime.files import write_file
-from pyvrrp.supervision.reload.server_overrides import PoolChanges, changed_pool, checked_first, weights_of
+from pyvrrp.supervision.reload.server_overrides import (
+    PoolChanges,
+    changed_pool,
+    checked_first,
+    weights_of,
+    with_saved_lines,
+)
 
 if TYPE_CHECKING:
-    from pyvrrp.config.language.source import Line, Source
     from pyvrrp.config.loaded import Loaded
-    from pyvrrp.model.config import Config
     from pyvrrp.model.endpoint import Endpoint
-    from pyvrrp.model.lvs import VirtualServer
+    from pyvrrp.model.lvs import ServerChange, VirtualServer
     from pyvrrp.model.real_server import RealServer
     from pyvrrp.observe.codec import JSON
     from pyvrrp.supervision.reload.running_config import RunningConfig
 
-_HEAD: Final = (
-    f"# Written by `pyvrrp server` with --save. The configuration includes it: include {SERVERS_FILE}\n".encode()
-)
+
+class _Request(NamedTuple):
+    action: str
+    server: str
+    """A real server, or a machine."""
+    virtual_name: str | None
+    weight: int | None
+    """None for `remove`, and for `add` with the default weight."""
+    is_saved: bool
+    is_forced: bool
+
+    @classmethod
+    def read(cls, arguments: Mapping[str, JSON]) -> _Request:
+        """Raises BadRequestError if the server is no address."""
+        action, virtual_name, weight = arguments["action"], arguments.get("virtual_server"), arguments.get("weight")
+        return cls(
+            action=str(action),
+            server=machine_or_server_name(str(arguments["server"])),
+            virtual_name=None if virtual_name is None else str(virtual_name),
+            weight=weight if isinstance(weight, int) and action != "remove" else None,
+            is_saved=bool(arguments.get("save")),
+            is_forced=bool(arguments.get("force")),
+        )
+
+    @property
+    def takes_out(self) -> bool:
+        """Whether the server gets no new connections afterwards."""
+        return self.action == "remove" or self.weight == 0
 
 
 async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
-    """The names of the changed virtual servers, the file if `save`, whether the server is drained, whether it must pass
-    its checks before it gets connections, the virtual servers in which no other one takes new connections, whether
-    there may be other directors, and warnings about the scheduler."""
-    if running.lacks_overrides:
-        raise BadRequestError(f"the disk with {running.overrides.path} does not answer yet. Nothing was changed")
-    changes = _changes(running, arguments)
-    is_saved, adds = bool(arguments.get("save")), arguments.get("action") == "add"
+    """Return the members of `api.ServerResult`, and `differs`: whether a changed pool differs from the file."""
     try:
-        _plan(running, running.config, changes, is_saved=is_saved, adds=adds)
+        return await _run(running, _Request.read(arguments))
+    except BadRequestError as error:  # a notify script shows its output to nobody
+        running.log(Level.WARNING, f"pyvrrp server {arguments['action']} {arguments['server']}: refused: {error}")
+        raise
+
+
+async def _run(running: RunningConfig, request: _Request) -> JSON:
+    try:
+        return await after_first_checks(partial(running.in_turn, partial(_run_in_turn, running, request)))
     except ChangeError as error:
         raise BadRequestError(f"{error}. Nothing was changed") from error
-    saved = _Saved(running) if is_saved else None
-    if saved is not None:
-        saved.add(changes)
-    before: list[_State] = []
-    problems: list[str] = []
+    except NotNowError as error:
+        what = f"remove {request.server}" if request.action == "remove" else f"give {request.server} weight 0"
+        advice = "Add, repair or undrain another server first. To leave the clients without a server, add --force"
+        raise BadRequestError(f"cannot {what}: {error}. Nothing was changed. {advice}") from error
 
-    def edit(config: Config) -> Config:
-        before.append(_State(config.virtual_servers, running.from_files, running.changed_pools))
-        try:
-            return _enter(running, config, _plan(running, config, changes, is_saved=is_saved, adds=adds))
-        except ChangeError as error:  # a reload came in between
-            problems.append(str(error))
-            return config
 
-    problems += (await running.change(edit)).problems
-    if problems:
-        if saved is not None:
-            saved.restore()
-        await running.change(lambda config: _enter(running, config, before[0]))
-        raise BadRequestError(f"{'; '.join(problems)}. The change was undone")
-    for change in changes:
-        what = "is removed from" if change.weight is None else f"has weight {change.weight} in"
-        running.log(Level.INFO, f"pyvrrp server: {change.server} {what} {change.virtual_server}")
-    names = dict.fromkeys(change.virtual_server for change in changes)
+async def _run_in_turn(running: RunningConfig, request: _Request) -> JSON:
+    if running.lacks_overrides:
+        raise BadRequestError(f"the disk with {running.overrides.path} does not answer yet. Nothing was changed")
+    adds = request.action == "add"
+    places = _places(running, request)
+    weights: Sequence[int | None] = [request.weight] * len(places)
+    warnings: list[JSON] = []
+    if adds and request.weight is None:
+        weights, warnings = await default_weights(running, places)
+    changes = tuple(_change(*place, weight) for place, weight in zip(places, weights, strict=True))
+    before, state = running.pools, _plan(running, changes, is_saved=request.is_saved, adds=adds)
+    health = await read_health(running) if request.takes_out else None
+    if health is not None and not (adds or request.is_forced):
+        # A drain does not wait for a turn, so nothing may be awaited between this decision and the change.
+        refuse_last(running, health, request.server, request.virtual_name, None, Protection.KNOWN_LAST)
+    file = await _apply(running, state, changes, is_saved=request.is_saved)
+    weight_in = {change.virtual_server: change.weight for change in changes}
     endpoints = {change.server for change in changes}
-    virtuals = [virtual for virtual in running.config.virtual_servers if str(virtual.key) in names]
-    servers = [real for virtual in virtuals for real in virtual.real_servers if real.endpoint in endpoints]
+    virtuals = [virtual for virtual in running.config.virtual_servers if str(virtual.key) in weight_in]
+    servers = [real for virtual in virtuals for place, real in virtual.real_servers.places() if place in endpoints]
     return {
-        "virtual_servers": [*names],
-        "file": saved.path if saved else None,
+        "virtual_servers": [*weight_in],
+        "weights": [weight for weight in weight_in.values() if weight is not None],
+        "file": file,
         "drained": any(server.drained for server in servers),
         "checked_first": adds and any(server.checkers for server in servers),
-        "alone": [] if any(change.weight for change in changes) else await without_server(running, virtuals),
+        "alone": [] if health is None else unserved_pools(health, virtuals),
         "others": bool(running.config.vrrp_instances) or any(virtual.announce for virtual in virtuals),
-        "warnings": _zero_weight_warnings(before[0].virtuals, virtuals, endpoints) if changes[0].weight == 0 else [],
-        "differs": any(pool.virtual_server in names for pool in running.changed_pools),
+        "warnings": _zero_weight_warnings(before, virtuals, endpoints) if request.weight == 0 else warnings,
+        "differs": any(pool.virtual_server in weight_in for pool in running.changed_pools),
     }
 
 
@@ -108,24 +128,32 @@ class _State(NamedTuple):
     """All that a command changes."""
 
     virtuals: tuple[VirtualServer, ...]
-    from_files: Loaded
     changed_pools: Sequence[PoolChanges]
+    from_files: Loaded
 
 
-def _enter(running: RunningConfig, config: Config, state: _State) -> Config:
-    running.from_files = state.from_files
-    running.save_changed_pools(state.changed_pools)
-    return replace(config, virtual_servers=state.virtuals)
+async def _apply(
+    running: RunningConfig, state: _State, changes: tuple[ServerChange, ...], *, is_saved: bool
+) -> str | None:
+    """Return the path of the file that has the changes, if they are saved. Raises BadRequestError."""
+    saved = SavedServers(running) if is_saved else None
+    if saved is not None:
+        saved.add(changes)
+    if problems := await running.change_servers(*state, changes if is_saved else ()):
+        if saved is not None:
+            saved.restore()
+        raise BadRequestError(f"{'; '.join(problems)}. The change was undone")
+    for change in changes:
+        what = "is removed from" if change.weight is None else f"has weight {change.weight} in"
+        running.log(Level.INFO, f"pyvrrp server: {change.server} {what} {change.virtual_server}")
+    return None if saved is None else saved.path
 
 
-def _plan(
-    running: RunningConfig, config: Config, changes: Sequence[ServerChange], *, is_saved: bool, adds: bool
-) -> _State:
+def _plan(running: RunningConfig, changes: Sequence[ServerChange], *, is_saved: bool, adds: bool) -> _State:
     """Return the state after the changes. Raises ChangeError if one is not possible."""
-    from_files = running.from_files
-    file_before = from_files.config.virtual_servers
-    file_after = apply_changes(file_before, changes) if is_saved else file_before
-    virtuals = list(config.virtual_servers)
+    from_files = with_saved_lines(running.from_files, changes, _refuse) if is_saved else running.from_files
+    file_before, file_after = running.from_files.config.virtual_servers, from_files.config.virtual_servers
+    virtuals = list(running.pools)
     pools: defaultdict[str, list[PoolChanges]] = defaultdict(list)
     for pool in running.changed_pools:
         pools[pool.virtual_server].append(pool)
@@ -143,20 +171,19 @@ def _plan(
             namesakes.remove(earlier)
         if differences:
             namesakes.append(PoolChanges(str(after.key), weights, differences))
-    if is_saved:
-        from_files = replace(from_files, config=replace(from_files.config, virtual_servers=file_after))
-    return _State(tuple(virtuals), from_files, [pool for namesakes in pools.values() for pool in namesakes])
+    return _State(tuple(virtuals), [pool for namesakes in pools.values() for pool in namesakes], from_files)
+
+
+def _refuse(change: ServerChange, error: ChangeError) -> NoReturn:
+    raise error
 
 
 def _by_pool(virtuals: Sequence[VirtualServer], changes: Sequence[ServerChange]) -> dict[int, list[ServerChange]]:
     """The changes, by the index of their virtual server. Raises ChangeError."""
-    by_name: defaultdict[str, list[int]] = defaultdict(list)
-    for place, virtual in enumerate(virtuals):
-        by_name[str(virtual.key)].append(place)
+    index = PoolIndex(virtuals)
     found: dict[int, list[ServerChange]] = {}
     for change in changes:
-        places = by_name[change.virtual_server]
-        found.setdefault(places[place_of((virtuals[place] for place in places), change)], []).append(change)
+        found.setdefault(index.place_of(change), []).append(change)
     return found
 
 
@@ -192,140 +219,15 @@ def _zero_weight_warnings(
     )
 
 
-def _changes(running: RunningConfig, arguments: Mapping[str, JSON]) -> tuple[ServerChange, ...]:
-    """Return what the arguments ask for. Raises BadRequestError if a name is unknown."""
-    config = running.config
-    action, virtual_name, weight = arguments.get("action"), arguments.get("virtual_server"), arguments.get("weight")
-    server = machine_or_server_name(str(arguments.get("server")))
-    virtual_name = None if virtual_name is None else str(virtual_name)
-    if action == "add":
-        places = new_places(config, server, virtual_name)
-    else:
-        places = [(virtual, real.endpoint) for virtual, real in check_server(config, server, virtual_name)]
-    in_file = {virtual.key: virtual for virtual in running.from_files.config.virtual_servers}
-
-    def words(virtual: VirtualServer, server: Endpoint) -> list[str]:
-        if action == "remove":
-            return ["removed"]
-        if weight is None:  # `add` then undoes a `remove` completely
-            return ["weight", str(weights_of(in_file.get(virtual.key, virtual)).get(str(server), 1))]
-        return ["weight", str(weight)]
-
-    try:
-        return tuple(parse_change([str(place), *words(virtual, place), str(virtual.key)]) for virtual, place in places)
-    except ChangeError as error:
-        raise BadRequestError(str(error)) from error
+def _places(running: RunningConfig, request: _Request) -> list[tuple[VirtualServer, Endpoint]]:
+    """Return the real servers that the command means, with their pools. Raises BadRequestError."""
+    if request.action == "add":
+        return new_places(running.config, request.server, request.virtual_name)
+    found = check_server(running.config, request.server, request.virtual_name)
+    return [(virtual, real.endpoint) for virtual, real in found]
 
 
-class _Saved:
-    """The file with the saved changes. People write into it too, so all other lines stay as they are."""
-
-    def __init__(self, running: RunningConfig) -> None:
-        self._running = running
-        self._config_file = os.path.abspath(running.file)
-        self.path = os.path.join(os.path.dirname(self._config_file), SERVERS_FILE)
-        try:
-            with open(self.path, "rb") as file:
-                self._before: bytes | None = file.read()
-        except FileNotFoundError:
-            self._before = None
-        except OSError as error:
-            raise BadRequestError(f"cannot read {self.path}: {error.strerror}; nothing was changed") from error
-
-    def add(self, changes: tuple[ServerChange, ...]) -> None:
-        """Write the changes, and check that a reload would use them.
-
-        Raises BadRequestError if it would not. The file is then as before.
-        """
-        data = self._with(changes)
-        try:
-            self._write(data)
-        except OSError as error:
-            advice = "Without --save, the command needs no such file"
-            text = f"cannot write {self.path}: {error.strerror}; nothing was changed. {advice}"
-            raise BadRequestError(text) from error
-        try:
-            new, refusal = self._running.read_new()
-        except BaseException:
-            self.restore()
-            raise
-        if refusal is not None:
-            self.restore()
-            raise BadRequestError(f"a reload would be refused: {refusal}. Nothing was changed")
-        if not set(changes) <= set(new.config.server_changes):
-            self.restore()
-            raise BadRequestError(
-                f"{self._config_file} does not include {SERVERS_FILE}, so nothing was changed. Add this line at its"
-                f" end, and run the command again: include {SERVERS_FILE}"
-            )
-
-    def _with(self, changes: tuple[ServerChange, ...]) -> bytes:
-        """Return the content of the file with these changes. Raises BadRequestError if a line is in the way."""
-        before = self._before or _HEAD
-        mark = BOM_UTF8 if before.startswith(BOM_UTF8) else b""
-        text = decode_file(before)
-        if why := why_not_plain_text(text):
-            raise BadRequestError(
-                f"{self.path} cannot be read: {why}. Nothing was changed. Save it as UTF-8, with the line ends of"
-                " Linux, and run the command again"
-            )
-        lines = text.split("\n")
-        source = expand_pattern(self._config_file, self._running.config_id)
-        known: dict[tuple[Endpoint, str], Line] = {}
-        last: Line | None = None
-        """The last line of this file that another one can follow."""
-        for change, line in find_changes(source):
-            known[change.server, change.virtual_server] = line
-            if self._has(source, line, lines) and "}" not in line.raw[line.column + len(line.text) - 1 :]:
-                last = line
-        added = []
-        for change in changes:
-            old = known.get((change.server, change.virtual_server))
-            if old is None:
-                added.append(format_change(change))
-            elif self._has(source, old, lines):
-                text, begin = lines[old.number - 1], old.column - 1
-                lines[old.number - 1] = text[:begin] + format_change(change) + text[begin + len(old.text) :]
-            else:
-                place = f"{source.places[old.place].file}:{old.number}"
-                raise BadRequestError(
-                    f"{place} has a setting for {change.server}, so nothing was changed. Change or delete that line"
-                )
-        if last is not None:
-            indent, end = last.raw[: last.column - 1], "\r" if last.raw.endswith("\r") else ""
-            lines[last.number : last.number] = [f"{indent}{line}{end}" for line in added]
-        elif added:
-            if lines[-1]:  # no final newline
-                lines.append("")
-            lines[-1:] = [f"{BLOCK} {{", *(f"    {line}" for line in added), "}", ""]
-        return mark + _encode(lines)
-
-    def _has(self, source: Source, line: Line, lines: list[str]) -> bool:
-        """Whether the file, which consists of `lines`, has this line as it is, and not a parameter that makes it."""
-        place = os.path.realpath(source.places[line.place].file)
-        return (
-            place == os.path.realpath(self.path)
-            and line.column > 0
-            and lines[line.number - 1].startswith(line.text, line.column - 1)
-        )
-
-    def _write(self, data: bytes) -> None:
-        """Replace the content. The file keeps its owner and mode, and a link to it stays."""
-        path = os.path.realpath(self.path)
-        status = None if self._before is None else os.stat(path)
-        write_file(path, data)
-        if status is not None:
-            os.chown(path, status.st_uid, status.st_gid)
-            os.chmod(path, stat.S_IMODE(status.st_mode))
-
-    def restore(self) -> None:
-        """Give the file its former content."""
-        with suppress(OSError):
-            if self._before is None:
-                os.unlink(self.path)
-            else:
-                self._write(self._before)
-
-
-def _encode(lines: list[str]) -> bytes:
-    return "\n".join(lines).encode("utf-8", "surrogateescape")
+def _change(virtual: VirtualServer, server: Endpoint, weight: int | None) -> ServerChange:
+    """Raises ChangeError if the weight is not valid."""
+    what = ["removed"] if weight is None else ["weight", str(weight)]
+    return parse_change([str(server), *what, str(virtual.key)])

@@ -18,14 +18,16 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.lvs.drain_orders import Drains, Outcome, Protection, Subject, rank, subject_of
 from pyvrrp.core.notes import Level
 from pyvrrp.extensions.real_servers.drains import NotNowError, SilentMasterError, save, saved
+from pyvrrp.extensions.real_servers.last_server import after_first_checks, refuse_last
 from pyvrrp.extensions.real_servers.lookup import check_server, find, pools_with
 from pyvrrp.extensions.real_servers.orders import decide, log_drains, save_and_share
-from pyvrrp.extensions.real_servers.pools import Health, read_health, why_last
+from pyvrrp.extensions.real_servers.pools import Health, read_health
 from pyvrrp.extensions.real_servers.report import LocalServer
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.sentences import listing
@@ -84,6 +86,12 @@ async def drain_unless_known(
     running: RunningConfig, shared: SharedDrains | None, server: str, virtual_name: str | None
 ) -> JSON:
     """A plain drain. It returns the confirmations, and does not depend on any answer. Raises NotNowError."""
+    return await after_first_checks(partial(_try_plain_drain, running, shared, server, virtual_name))
+
+
+async def _try_plain_drain(
+    running: RunningConfig, shared: SharedDrains | None, server: str, virtual_name: str | None
+) -> JSON:
     masters, judged = await _ask_reachable_masters(running, shared, server, virtual_name)
     health = await read_health(running)
     outcome = _decide_here(running, shared, health, server, virtual_name, judged, Protection.KNOWN_LAST)
@@ -140,8 +148,7 @@ def _decide_here(
 ) -> Outcome:
     """In a pool that is not `judged`, the order waits until this director can spare the server too."""
     names = dict.fromkeys(str(real.endpoint) for _, real in check_server(running.config, server, virtual_name))
-    if refusal := why_last(running, health, server, virtual_name, judged, protection):
-        raise NotNowError(refusal)
+    refuse_last(running, health, server, virtual_name, judged, protection)
     subjects = [Subject(name, virtual_name) for name in names]
     return decide(running, shared, subjects, drains=True, protection=protection, health=health)
 

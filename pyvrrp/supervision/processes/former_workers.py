@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import os
 import socket
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
 class FormerWorkers:
     """The workers of the former program. They continue until new ones take over (`succession`)."""
 
-    def __init__(self, workers: Sequence[StartedWorker] = (), previous: JSON = None) -> None:
+    def __init__(self, workers: Sequence[StartedWorker] = (), handed: Mapping[str, JSON] | None = None) -> None:
         self.workers = {worker.role: worker for worker in workers}
-        self.previous = previous
-        """What `RunningConfig.previous_graph` returned in the former program."""
+        self.handed = handed or {}
+        """What `RunningConfig.hand_over` returned in the former program."""
 
     @classmethod
     def of_former_program(cls, descriptor: int) -> FormerWorkers:
@@ -37,4 +37,4 @@ class FormerWorkers:
         # The former program may also have waited for children, such as one that wrote a file.
         with suppress(OSError), open("/proc/thread-self/children", "rb") as children:
             given_up.update(set(map(int, children.read().split())) - {worker.pid for worker in workers})
-        return cls(workers, state["previous"])
+        return cls(workers, state)

@@ -11,7 +11,7 @@ import asyncio
 import json
 import os
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -29,6 +29,7 @@ from pyvrrp.supervision.service_unit import RELEASE, is_restart, is_watched, uni
 from pyvrrp.time_units import SECOND, Micros, format_seconds
 
 if TYPE_CHECKING:
+    from pyvrrp.observe.codec import JSON
     from pyvrrp.supervision.processes.succession import Succession
 
 START: Final[Micros] = 2 * SECOND
@@ -57,7 +58,7 @@ async def reason_to_release(config: Config, snapshot: bytes | None) -> str | Non
             if instance.name in masters and rest < START:
                 text = f"another director can take over {instance.name} {format_seconds(rest)} s after the stop"
                 return f"{text}: use pyvrrp restart, or a longer advert_int"
-        reason = await in_child(partial(test_command, own_command()), 1.5 * TEST_TIMEOUT_SECONDS)
+        reason = await in_child(partial(test_command, own_command(), None), 1.5 * TEST_TIMEOUT_SECONDS)
     except OSError as error:
         reason = str(error)
     return None if reason is None else f"the daemon could not start again: {reason}"
@@ -73,8 +74,11 @@ async def warn_if_unwatched(log: Log) -> None:
         log(Level.WARNING, f"keep_state_on_restart has no effect: {_UNWATCHED.format(shlex.join(own_command()))}")
 
 
-async def leave(path: str, workers: Sequence[Succession], log: Log) -> None:
-    """Write the state of the workers, and have them exit without a change in the kernel."""
+async def leave(path: str, workers: Sequence[Succession], log: Log, settings: Callable[[], JSON]) -> None:
+    """Write the state of the workers, and have them exit without a change in the kernel.
+
+    `settings` returns `KeptState.settings`.
+    """
     snapshots: dict[str, str] = {}
     for worker in sorted(workers, key=lambda worker: worker.traits.advertises):  # it advertises until the end
         with suppress(EOFError, TimeoutError):
@@ -84,7 +88,7 @@ async def leave(path: str, workers: Sequence[Succession], log: Log) -> None:
                 if not worker.traits.advertises or has_decided(snapshot):
                     snapshots[worker.role] = snapshot.decode()
     try:
-        write_file(path, json.dumps({"since": monotonic(), "snapshots": snapshots}).encode())
+        write_file(path, json.dumps({"since": monotonic(), "snapshots": snapshots, "settings": settings()}).encode())
     except OSError as error:
         log(Level.ERROR, f"{path} cannot be written: {error.strerror}. The next start does not keep the masters")
         return
@@ -105,6 +109,8 @@ class KeptState:
     """When they ended (CLOCK_MONOTONIC)."""
     snapshots: dict[str, bytes]
     """The last one of each role, as JSON."""
+    settings: JSON = None
+    """What `Overrides.hand_over` has returned."""
 
 
 def take(path: str) -> KeptState | None:
@@ -113,5 +119,6 @@ def take(path: str) -> KeptState | None:
         os.unlink(path)
         values = json.load(file)
         if 0 <= monotonic() - values["since"] <= _MAX_AGE:
-            return KeptState(values["since"], {role: text.encode() for role, text in values["snapshots"].items()})
+            snapshots = {role: text.encode() for role, text in values["snapshots"].items()}
+            return KeptState(values["since"], snapshots, values.get("settings"))
     return None

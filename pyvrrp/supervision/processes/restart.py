@@ -13,7 +13,7 @@ import re
 import signal
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -42,8 +42,11 @@ def own_command() -> list[str]:
     return [program, *sys.argv[1:]] if os.access(program, os.X_OK) else [sys.executable, *sys.orig_argv[1:]]
 
 
-def test_command(command: Sequence[str]) -> str | None:
-    """Test the installed program. Returns the reason why it cannot replace the running one, or None."""
+def test_command(command: Sequence[str], unsaved: str | None) -> str | None:
+    """Test the installed program. Returns the reason why it cannot replace the running one, or None.
+
+    `unsaved`: why settings made with commands are only in memory.
+    """
     run = partial(
         subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_TIMEOUT_SECONDS
     )
@@ -52,6 +55,8 @@ def test_command(command: Sequence[str]) -> str | None:
         if version and is_too_old(version[1]):
             problem = f"{command[0]} is version {version[1]}, but only {OLDEST_SUPPORTED} or later can take over"
             return f"{problem}. Run systemctl restart pyvrrp on each director, first on the backup"
+        if unsaved and version and version[1] == "0.16.0":
+            return f"version 0.16.0 would forget settings made with commands: {unsaved}. Repair the disk first"
         done = run([*command, TEST_OPTION])
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
@@ -66,11 +71,11 @@ def execute(
     command: Sequence[str],
     workers: Sequence[dict[str, object]],
     notify_socket: str | None,
-    previous: JSON = None,
+    handed: Mapping[str, JSON],
 ) -> None:
     """Replace the program of this process. It returns only by an exception, and then nothing has changed.
 
-    `workers`: role, pid and descriptor of the channel of each. `previous`: `RunningConfig.previous_graph`.
+    `workers`: role, pid and descriptor of the channel of each. `handed`: `RunningConfig.hand_over`.
     """
     descriptor = memory_file("pyvrrp")
     environment = {**os.environ, VARIABLE: str(descriptor)}
@@ -79,7 +84,7 @@ def execute(
     inherited = [descriptor, *(int(str(worker["descriptor"])) for worker in workers)]
     before = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
-        state = {"workers": list(workers), "previous": previous, "given_up": list(given_up)}
+        state = {**handed, "workers": list(workers), "given_up": list(given_up)}
         os.write(descriptor, json.dumps(state).encode())
         os.lseek(descriptor, 0, os.SEEK_SET)
         for fd in inherited:

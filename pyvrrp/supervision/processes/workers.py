@@ -44,6 +44,7 @@ from pyvrrp.time_units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
+    from pyvrrp.observe.codec import JSON
     from pyvrrp.supervision.processes.announced_addresses import AnnouncedAddresses
     from pyvrrp.supervision.processes.former_workers import FormerWorkers
     from pyvrrp.supervision.processes.kept_state import KeptState
@@ -247,8 +248,8 @@ class Workers:
         for worker in self._all:
             worker.advance()
 
-    async def leave(self, path: str) -> None:
-        """Have all processes exit without a change outside. Their state is in the file, for the next start."""
+    async def leave(self, path: str, settings: Callable[[], JSON]) -> None:
+        """Have all processes exit without a change outside. The file gets their state, and what `settings` returns."""
         from pyvrrp.supervision.processes.kept_state import leave
 
         self._keeps_state = True
@@ -257,7 +258,7 @@ class Workers:
             helper.leave()
         while self.helpers:  # noqa: ASYNC110  # the VRRP worker advertises meanwhile
             await asyncio.sleep(_POLL_SECONDS)
-        await leave(path, list(self), self.log)
+        await leave(path, list(self), self.log, settings)
 
     async def stop(self) -> None:
         """Stop all processes, and wait until they have ended."""

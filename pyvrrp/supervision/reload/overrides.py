@@ -1,4 +1,4 @@
-"""Applies what operators have set with commands to each configuration (`running_config.Overrides` saves it).
+"""Applies what operators have set with commands to each configuration (`overrides_file` saves it).
 
 - `drain`: the name of each such server, as `pyvrrp show` has it, and the virtual servers to which this is limited; none
   means all. DIRECTOR means this director.
@@ -10,9 +10,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Final
+from itertools import chain
+from typing import Final, NamedTuple
 
 from pyvrrp.core.notes import Level
 from pyvrrp.model.config import Config
@@ -20,6 +22,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.packed_servers import RealServers
 from pyvrrp.model.vrrp import Failover, VrrpInstance
+from pyvrrp.net import Address
 from pyvrrp.observe.codec import JSON
 
 DIRECTOR: Final = "director"
@@ -29,7 +32,7 @@ _AT: Final = " at "
 
 
 def with_overrides(config: Config, values: Mapping[str, JSON], log: Callable[[Level, str], None]) -> Config:
-    """The configuration with what operators have set with commands (`running_config.Overrides`)."""
+    """The configuration with what operators have set with commands."""
     for name, value in values.items():
         if name in (ORDERS, "server"):
             continue
@@ -41,6 +44,28 @@ def with_overrides(config: Config, values: Mapping[str, JSON], log: Callable[[Le
         except (LookupError, TypeError, ValueError) as error:
             log(Level.ERROR, f"the settings of pyvrrp {name} cannot be read, and are not in effect: {error!r}")
     return config
+
+
+def readable_part(command: str, value: JSON) -> JSON:
+    """The saved value of a command without its damaged entries. None if it has the wrong type."""
+    if command == "server":
+        from pyvrrp.supervision.reload.server_overrides import is_readable
+
+        return list(filter(is_readable, value)) if isinstance(value, list) else None
+    if command not in (ORDERS, "drain", "failover"):  # saved by another release
+        return value
+    if not isinstance(value, dict):
+        return None
+    if command == "drain":
+        return {name: limits for name, limits in value.items() if _is_list_of_names(limits)}
+    if command == "failover":
+        known = [how.value for how in Failover]
+        return {name: how for name, how in value.items() if how in known}
+    return value
+
+
+def _is_list_of_names(value: JSON) -> bool:
+    return isinstance(value, list) and all(isinstance(name, str) for name in value)
 
 
 def apply_drain(config: Config, value: JSON) -> Config:
@@ -151,38 +176,116 @@ def renamed_failovers(value: JSON, old: Config, new: Config) -> dict[str, str]:
 
 
 def renamed_drains(value: JSON, old: Config, new: Config) -> dict[str, list[str]]:
-    """The saved value for a configuration in which virtual servers have other addresses, ports or marks.
+    """The saved value for a configuration in which servers or their pools have other addresses, ports or marks.
 
-    A server stays drained until `pyvrrp undrain`. With a mark, and often with another port, it has another name.
+    A drain follows its server only to a port that is new in that pool. Its old name stays while a pool has it.
     """
     drained = _as_sets(drained_servers(value))
-    present = {virtual.key: virtual for virtual in new.virtual_servers}
-    former = {virtual.key for virtual in old.virtual_servers}
-    added = [virtual for virtual in new.virtual_servers if virtual.key not in former]
+    moves = list(_moves(old, new, drained))
+    if not moves:
+        return drained_servers(value)
     renamed = {name: dict(limits) for name, limits in drained.items()}
-    for virtual in old.virtual_servers:
-        same = present.get(virtual.key)
-        for server, _ in virtual.real_servers.places():
-            if not _is_drained(server, virtual, drained):
-                continue
-            successors = [same] if same else [other for other in added if _has_same_servers(virtual, other)]
-            for after in successors:
-                places = [endpoint for endpoint, _ in after.real_servers.places() if endpoint.address == server.address]
-                if server in places:
-                    places = [server]
-                for place in places:
-                    if not _is_drained(place, after, renamed):
-                        limits = [*renamed.get(str(place), ()), str(after.key)] if drained[str(server)] else []
-                        renamed[str(place)] = dict.fromkeys(limits)
-                    if place != server:
-                        renamed.pop(str(server), None)
+    in_use = _servers_of(old, drained, are_drained=False)
+    for move in moves:
+        name = str(move.new_server)
+        if not drained[str(move.server)] and name not in in_use:
+            renamed[name] = {}
+        elif not _is_drained(move.new_server, move.new_pool, renamed):
+            renamed.setdefault(name, {})[str(move.new_pool.key)] = None
+    still_drained = _servers_of(new, renamed, are_drained=True)
+    for move in moves:
+        name = str(move.server)
+        if name in renamed and name not in still_drained:
+            for limit in names_of(move.pool):
+                renamed[name].pop(limit, None)
+            if not renamed[name]:
+                del renamed[name]
     return {name: list(limits) for name, limits in renamed.items()}
 
 
-def _has_same_servers(first: VirtualServer, second: VirtualServer) -> bool:
-    """Whether more than half of the machines behind these virtual servers are the same."""
-    addresses, others = ({place.address for place, _ in virtual.real_servers.places()} for virtual in (first, second))
-    return 2 * len(addresses & others) > max(len(addresses), len(others))
+def _servers_of(config: Config, drained: Mapping[str, Collection[str]], *, are_drained: bool) -> set[str]:
+    """The names of the servers that are drained in at least one pool, or of those that are not."""
+    return {
+        str(server)
+        for virtual in config.virtual_servers
+        for server in _endpoints(virtual)
+        if _is_drained(server, virtual, drained) == are_drained
+    }
+
+
+class _Move(NamedTuple):
+    """A drained server, and what replaces it in the next configuration."""
+
+    server: Endpoint
+    pool: VirtualServer
+    new_server: Endpoint
+    new_pool: VirtualServer
+
+
+def _moves(old: Config, new: Config, drained: Mapping[str, Collection[str]]) -> Iterator[_Move]:
+    if old.virtual_servers is new.virtual_servers:
+        return
+    present = {virtual.key: virtual for virtual in new.virtual_servers}
+    former = {virtual.key for virtual in old.virtual_servers}
+    added = _AddedPools(virtual for virtual in new.virtual_servers if virtual.key not in former)
+    seen = set()
+    for pool in old.virtual_servers:
+        same = present.get(pool.key)
+        if same is not None and same.real_servers is pool.real_servers:
+            continue
+        before = _endpoints(pool)
+        servers = tuple(server for server in before if _is_drained(server, pool, drained))
+        if not servers:
+            continue
+        if same is not None:
+            yield from (move for move in _moves_to([same], pool, servers) if move.new_server != move.server)
+        elif (before, servers) not in seen:  # thousands of pools can have the same servers
+            seen.add((before, servers))
+            yield from _moves_to(added.similar_to(pool), pool, servers)
+
+
+def _moves_to(successors: Iterable[VirtualServer], pool: VirtualServer, servers: Iterable[Endpoint]) -> Iterator[_Move]:
+    """Find each of these servers of the pool in its successors, or else the new ports of its machine."""
+    before = set(_endpoints(pool))
+    same: defaultdict[Endpoint, list[VirtualServer]] = defaultdict(list)
+    new_ports: defaultdict[Address, list[tuple[Endpoint, VirtualServer]]] = defaultdict(list)
+    for successor in successors:
+        for server in _endpoints(successor):
+            if server in before:
+                same[server].append(successor)
+            else:
+                new_ports[server.address].append((server, successor))
+    for server in servers:
+        places = [(server, successor) for successor in same[server]] or new_ports[server.address]
+        yield from (_Move(server, pool, *place) for place in places)
+
+
+class _AddedPools:
+    """The pools with a new address, port or mark, by their machines."""
+
+    def __init__(self, pools: Iterable[VirtualServer]) -> None:
+        self._pools: defaultdict[frozenset[Address], list[VirtualServer]] = defaultdict(list)
+        for pool in pools:
+            self._pools[_machines(pool)].append(pool)
+        self._groups: defaultdict[Address, list[frozenset[Address]]] = defaultdict(list)
+        for group in self._pools:
+            for machine in group:
+                self._groups[machine].append(group)
+
+    def similar_to(self, pool: VirtualServer) -> list[VirtualServer]:
+        """Those in which more than half of the machines are the same as in this pool."""
+        machines = _machines(pool)
+        common = Counter(chain.from_iterable(self._groups[machine] for machine in machines))
+        similar = (group for group, number in common.items() if 2 * number > max(len(group), len(machines)))
+        return [other for group in similar for other in self._pools[group]]
+
+
+def _endpoints(virtual: VirtualServer) -> tuple[Endpoint, ...]:
+    return tuple(endpoint for endpoint, _ in virtual.real_servers.places())
+
+
+def _machines(virtual: VirtualServer) -> frozenset[Address]:
+    return frozenset(endpoint.address for endpoint in _endpoints(virtual))
 
 
 def renamed_values(values: Mapping[str, JSON], old: Config, new: Config) -> dict[str, JSON]:

@@ -11,7 +11,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol, TypeVar
 
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
@@ -33,13 +33,16 @@ from pyvrrp.supervision.processes.workers import Workers
 from pyvrrp.supervision.reload.drain_flags import DrainFlags
 from pyvrrp.supervision.reload.files import FILES_TIMEOUT_SECONDS, reading_marker, refused_by_check
 from pyvrrp.supervision.reload.overrides_file import Overrides
+from pyvrrp.supervision.reload.saver import Saver
+from pyvrrp.supervision.reload.undo import Undo, has_same_content
 from pyvrrp.supervision.status import StatusReader
 from pyvrrp.supervision.systemd import ServiceManager, reloading
 
 if TYPE_CHECKING:
     from pyvrrp.kernel.config_files import Files
     from pyvrrp.model.globals import Places
-    from pyvrrp.supervision.reload.server_overrides import Followed, PoolChanges
+    from pyvrrp.model.lvs import ServerChange, VirtualServer
+    from pyvrrp.supervision.reload.server_overrides import Ended, Followed, PoolChanges
 
 _READ_RETRY_SECONDS: Final = 5.0
 """Seconds between attempts to read the settings made with commands, if the disk hung at the start."""
@@ -52,8 +55,6 @@ _MODULES: Final = ("hmac", "mmap")
 _NO_MEMORY: Final = "there is not enough memory for the configuration"
 _READERS_TIMEOUT_SECONDS: Final = 5.0
 """Timeout for the workers to end the scripts that read FIFOs."""
-_SAVE_RETRY_SECONDS: Final = 30.0
-"""Seconds between attempts to save the settings made with commands."""
 
 
 @frozen
@@ -62,6 +63,18 @@ class Result:
     """False if it was refused: the running configuration stays active."""
     problems: tuple[str, ...] = ()
     """Why it was refused, or what the kernel or a worker could not do."""
+
+
+@frozen
+class ReloadResult(Result):
+    before: Config | None = None
+    after: Config | None = None
+    """The running configuration directly before and after the reload. Both are None if it was refused."""
+    ended: Sequence[Ended] = ()
+    """The changes of `pyvrrp server` that it has ended."""
+
+
+_Result = TypeVar("_Result", bound=Result)
 
 
 class RunningTest(Protocol):
@@ -114,8 +127,9 @@ class RunningConfig:
         self._service_manager = service_manager
         self._configured = configured
         self.overrides = Overrides(directory)
-        if self.overrides.problem:
-            log(Level.ERROR, self.overrides.problem)
+        self.saver = Saver(self.overrides, log, status)
+        self.in_turn = jobs.run
+        """Runs a coroutine function while no reload and no other change is in progress."""
         self.test: RunningTest | None = None
         self.drain_flags = DrainFlags(loaded.config)
         self.deprecated_vips: frozenset[Address] = frozenset()
@@ -127,23 +141,17 @@ class RunningConfig:
         """The changes of `pyvrrp server` that are not in the files."""
         self._loaded = loaded
         """`from_files` with those changes, and with those of SNMP."""
-        self._before_reload: Loaded | None = None
-        """What the last reload that changed something has replaced."""
-        self._ended_by_reload: Sequence[PoolChanges] = ()
-        """The changes of `pyvrrp server` that this reload has ended."""
-        self.lacks_overrides = self.overrides.is_unread
+        self._undo: Undo | None = None
+        self.lacks_overrides = False
         """Whether the disk hung at the start, so that the settings made with commands are not in effect yet."""
-        if followed := self._follow(self._saved_pools(), loaded):
-            self._loaded = replace(loaded, config=followed.config)
-            self._log_ended(followed)
-            self._set_changed_pools(followed.lasting)  # `read_overrides` saves them, because that needs the event loop
-        self.active = self._with_saved(self._loaded, None)
+        self.active = loaded
         """The running configuration. It includes the settings that operators have made with commands."""
+        self._begin()
         self._read = read
         self._pid_file = pid_file
-        self._waiting: list[asyncio.Future[Result]] = []
+        self._waiting: list[asyncio.Future[ReloadResult]] = []
         """Callers that wait for the result of the next reload."""
-        self._served: list[asyncio.Future[Result]] = []
+        self._served: list[asyncio.Future[ReloadResult]] = []
         """Callers that wait for the result of the reload in progress."""
         self._unanswered: str | None = None
         """Why the files of the reload in progress cannot be read."""
@@ -157,29 +165,42 @@ class RunningConfig:
     def config(self) -> Config:
         return self.active.config
 
-    def previous_graph(self) -> JSON:
-        """The configuration before the last reload, for another release. None if there is none."""
-        if self._before_reload is None:
-            return None
-        from pyvrrp.record.object_json import to_graph
+    @property
+    def pools(self) -> tuple[VirtualServer, ...]:
+        """The virtual servers without their drains."""
+        return self._loaded.config.virtual_servers
 
-        followed = self._follow(self._ended_by_reload, self._before_reload)
-        return to_graph((followed or self._before_reload).config)
+    def _begin(self) -> None:
+        """Apply the saved settings, before the workers start. `read_overrides` saves what that has changed."""
+        self.saver.report()
+        self.lacks_overrides = self.overrides.is_unread
+        self._loaded, self.changed_pools, self._status.server_changes = self.from_files, (), ()
+        if followed := self._follow(self._saved_pools(), self.from_files):
+            self._loaded = replace(self.from_files, config=followed.config)
+            self._log_ended(followed)
+            self._set_changed_pools(followed.lasting)
+        self.active = self._with_saved(self._loaded, None)
 
-    def restore_previous(self, graph: JSON) -> None:
-        """Let `pyvrrp reload --previous` return to this configuration, which comes from `previous_graph`."""
-        from pyvrrp.record.object_json import GraphError, from_graph
+    def hand_over(self) -> dict[str, JSON]:
+        """What the next program needs for `take_over`. It can be of another release."""
+        undo = {"previous": None} if self._undo is None else self._undo.to_json()
+        return {"settings": self.overrides.hand_over(), **undo}
 
+    def take_over(self, handed: Mapping[str, JSON]) -> None:
+        """Continue with the unsaved settings and the undo of the former program. Call it before the workers start."""
+        if self.overrides.take_over(handed.get("settings")):
+            self._begin()
         try:
-            self._before_reload = Loaded(from_graph(graph))
-        except GraphError as error:
+            self._undo = Undo.from_json(handed)
+        except ValueError as error:
             self.log(Level.WARNING, f"pyvrrp reload --previous has nothing to return to after this restart: {error}")
 
-    def plan(self, new: Loaded, *, is_previous: bool = False) -> Config:
-        """What the workers would get after a reload that reads `new`, or after its undo."""
-        if followed := self._follow([*self.changed_pools, *(self._ended_by_reload if is_previous else ())], new):
-            new = replace(new, config=followed.config)
-        return self.with_overrides(new).config
+    def plan(self, new: Loaded, *, is_previous: bool = False) -> tuple[Config, Sequence[Ended]]:
+        """What the workers would get after a reload that reads `new`, or after its undo, and what that would end."""
+        followed = self._follow(self._changes_after_undo() if is_previous else self.changed_pools, new)
+        if followed is None:
+            return self.with_overrides(new).config, ()
+        return self.with_overrides(replace(new, config=followed.config)).config, followed.ended
 
     def with_overrides(self, loaded: Loaded) -> Loaded:
         """What the workers would get: with the settings made with commands, and the names of running devices."""
@@ -243,14 +264,14 @@ class RunningConfig:
         self._was_requested = True
         self._schedule_reload()
 
-    async def reload(self) -> Result:
+    async def reload(self) -> ReloadResult:
         """The same, and wait until the workers use the new configuration."""
         self._was_requested = True
         return await self.reload_before_restart()
 
-    async def reload_before_restart(self) -> Result:
+    async def reload_before_restart(self) -> ReloadResult:
         """Reload, and wait for the result. The scripts that read FIFOs continue, because the restart replaces them."""
-        waiting: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
+        waiting: asyncio.Future[ReloadResult] = asyncio.get_running_loop().create_future()
         self._waiting.append(waiting)
         self._schedule_reload()
         return await waiting
@@ -297,7 +318,7 @@ class RunningConfig:
             for level, text in missing_right_lines(new.config):
                 self.log(level, text)
         if reason is not None:
-            self._reload_done(Result(False, (reason,)))
+            self._reload_done(ReloadResult(False, (reason,)))
         elif is_requested and self.config.global_defs.fifos is not None:
             self._jobs.wait_for({_READERS}, partial(self._apply_reload, new))
             self._task = asyncio.get_running_loop().create_task(self._end_readers(new.config))
@@ -329,10 +350,10 @@ class RunningConfig:
         self.write_init_files(new.config, at_start=False)
         before, files_before = self._loaded, self.from_files
 
-        def applied(result: Result, ended: Sequence[PoolChanges]) -> None:
-            if (self._loaded.config, self.from_files.config) != (before.config, files_before.config):
-                self._before_reload, self._ended_by_reload = files_before, ended
+        def applied(result: ReloadResult) -> None:
             if result.applied:
+                if not has_same_content(files_before, new):
+                    self._undo = Undo(files_before, [pool for pool, _ in result.ended])
                 self._note_dropped(before, new)
             self._reload_done(result)
 
@@ -361,10 +382,10 @@ class RunningConfig:
         before = dict(self.overrides.values)
         for command, after in renamed_values(before, self._loaded.config, new).items():
             if after != before[command] and isinstance(after, dict):
-                self._save(command, after)
+                self.saver.save(command, after)
                 self.log(Level.INFO, f"pyvrrp {command} stays in effect for {', '.join(after)}")
 
-    def _reload_done(self, result: Result) -> None:
+    def _reload_done(self, result: ReloadResult) -> None:
         reasons, is_complete = "; ".join(result.problems), result.applied and not result.problems
         if not result.applied:
             text = f"refused: {reasons}; the running configuration stays active"
@@ -377,6 +398,8 @@ class RunningConfig:
         else:
             self._status.count_reload("refused")
         try:
+            self.overrides.notice_deleted_files()
+            self.saver.report()
             self.workers.prepare_cleanup()
             self._configured(is_complete)
         finally:  # a lack of memory must not block the client or later reloads
@@ -393,34 +416,32 @@ class RunningConfig:
 
     def read_previous(self) -> tuple[Loaded, str | None]:
         """The configuration before the last reload that changed something, or why there is none."""
-        if self._before_reload is None:
+        if self._undo is None:
             return (
                 self._loaded,
                 "there is no reload to undo: none has changed anything since the start or the last undo",
             )
-        return self._before_reload, None
+        return self._undo.files, None
 
-    async def undo_reload(self) -> Result:
+    async def undo_reload(self) -> ReloadResult:
         """Return to the configuration before the last reload that changed something. It does not read the files."""
+        return await self.in_turn(self._undo_reload)
+
+    async def _undo_reload(self) -> ReloadResult:
         previous, reason = self.read_previous()
         if reason is not None:
-            return Result(False, (reason,))
-        self._before_reload = None
+            return ReloadResult(False, (reason,))
         self._history.note(Kind.RELOAD, "", _BEGINS)
         await self._end_readers(previous.config)
-        waiting: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
-        self._jobs.run_when_idle(partial(self._return_to, previous, waiting))
-        result = await waiting
+        result: ReloadResult = await self._wait_for(partial(self._use_files, previous, self._changes_after_undo()))
         if result.applied:
+            self._undo = None
             self._note_dropped(previous, previous)
             self._report("undone by pyvrrp reload --previous", Level.NOTICE)
-        else:
-            self._before_reload = previous
         return result
 
-    def _return_to(self, previous: Loaded, waiting: asyncio.Future[Result]) -> None:
-        pools = [*self.changed_pools, *self._ended_by_reload]
-        self._use_files(previous, pools, lambda result, ended: self._changed(waiting, result))
+    def _changes_after_undo(self) -> Sequence[PoolChanges]:
+        return [*(self._undo.ended if self._undo else ()), *self.changed_pools]
 
     # The changes of `pyvrrp server`
 
@@ -429,11 +450,7 @@ class RunningConfig:
             return ()
         from pyvrrp.supervision.reload.server_overrides import read_value
 
-        try:
-            return read_value(value)
-        except ValueError as error:
-            self.log(Level.ERROR, f"the settings of pyvrrp server cannot be read, and are not in effect: {error}")
-            return ()
+        return read_value(value)
 
     def _follow(self, pools: Sequence[PoolChanges], new: Loaded) -> Followed | None:
         """Apply these changes to the configuration of a file. None if there are none."""
@@ -445,7 +462,8 @@ class RunningConfig:
 
     def _log_ended(self, followed: Followed) -> None:
         for pool, reason in followed.ended:
-            self.log(Level.NOTICE, f"pyvrrp server: the changes of {pool.virtual_server} have ended: {reason}")
+            text = f"the changes of {pool.virtual_server} have ended for {', '.join(pool.changes)}"
+            self.log(Level.NOTICE, f"pyvrrp server: {text}: {reason}")
 
     def _set_changed_pools(self, pools: Sequence[PoolChanges]) -> None:
         from pyvrrp.supervision.reload.server_overrides import snapshots
@@ -453,31 +471,65 @@ class RunningConfig:
         self.changed_pools = pools
         self._status.server_changes = snapshots(pools, self.from_files.config)
 
-    def save_changed_pools(self, pools: Sequence[PoolChanges]) -> None:
+    def _save_changed_pools(self, pools: Sequence[PoolChanges]) -> None:
         """Apply these changes to each configuration that is read from now on. They must fit `from_files`."""
         from pyvrrp.supervision.reload.server_overrides import write_value
 
         self._set_changed_pools(pools)
         if (value := write_value(pools)) != self.overrides.values.get("server"):
-            self._save("server", value)
+            self.saver.save("server", value)
 
-    def _use_files(
-        self, new: Loaded, pools: Sequence[PoolChanges], done: Callable[[Result, Sequence[PoolChanges]], None]
-    ) -> None:
-        """Use the configuration of a file, with those of the changes that last. `done` also gets the others."""
+    async def change_servers(
+        self,
+        virtuals: tuple[VirtualServer, ...],
+        pools: Sequence[PoolChanges],
+        files: Loaded,
+        saved: Sequence[ServerChange],
+    ) -> tuple[str, ...]:
+        """Use these values for `pools`, `changed_pools` and `from_files`. `saved`: the new lines in the files.
+
+        Call it `in_turn`. If the workers report problems, it undoes the change, and returns them.
+        """
+        before = self._loaded, self.changed_pools, self.from_files
+        config = replace(self._loaded.config, virtual_servers=virtuals, server_changes=files.config.server_changes)
+        result = await self._use_servers(replace(self._loaded, config=config), pools, files)
+        if result.problems:
+            await self._use_servers(*before)
+        elif saved and self._undo is not None:
+            self._undo = self._undo.with_saved(saved)
+        return result.problems
+
+    async def _use_servers(self, new: Loaded, pools: Sequence[PoolChanges], files: Loaded) -> Result:
+        self.from_files = files
+        self._save_changed_pools(pools)
+        return await self._wait_for(partial(self._use, new))
+
+    async def _wait_for(self, begin: Callable[[Callable[[_Result], None]], None]) -> _Result:
+        """Begin a change of the workers during a turn, and wait for its result."""
+        waiting: asyncio.Future[_Result] = asyncio.get_running_loop().create_future()
+        begin(waiting.set_result)
+        result = await waiting
+        self._configured(True)
+        return result
+
+    def _use_files(self, new: Loaded, pools: Sequence[PoolChanges], done: Callable[[ReloadResult], None]) -> None:
+        """Use the configuration of a file, with those of the changes that last."""
+        before = self.config
 
         def used(result: Result) -> None:
-            if result.applied:
-                self.from_files = new
-                if followed is not None:
-                    self._log_ended(followed)
-                    self.save_changed_pools(followed.lasting)
-            done(result, [] if followed is None else [pool for pool, _ in followed.ended])
+            if not result.applied:
+                done(ReloadResult(False, result.problems))
+                return
+            self.from_files = new
+            if followed is not None:
+                self._log_ended(followed)
+                self._save_changed_pools(followed.lasting)
+            done(ReloadResult(True, result.problems, before, self.config, followed.ended if followed else ()))
 
         try:
             followed = self._follow(pools, new)
         except MemoryError:
-            done(Result(False, (_NO_MEMORY,)), ())
+            done(ReloadResult(False, (_NO_MEMORY,)))
         else:
             self._use(new if followed is None else replace(new, config=followed.config), used)
 
@@ -503,40 +555,25 @@ class RunningConfig:
 
         The module of the command applies the value to each configuration from now on. None removes it.
         """
-        self._save(command, value)
+        self.saver.save(command, value)
         return await self.reapply()
 
-    def _save(self, command: str, value: JSON) -> None:
-        """Save the value of a command. If the disk is full, it is in effect nevertheless, and is saved later."""
-        self.overrides.save(command, value)
-        if self.overrides.unsaved is not None and self._status.unsaved is None:
-            self.log(Level.WARNING, f"{self.overrides.unsaved}; a restart forgets settings made with commands")
-            asyncio.get_running_loop().call_later(_SAVE_RETRY_SECONDS, self._save_again)
-        self._status.unsaved = self.overrides.unsaved
-
-    def _save_again(self) -> None:
-        if self.overrides.unsaved is not None:
-            self.overrides.write()
-        self._status.unsaved = self.overrides.unsaved
-        if self.overrides.unsaved is None:
-            self.log(Level.INFO, f"{self.overrides.path} has been written: a restart keeps settings made with commands")
-        else:
-            asyncio.get_running_loop().call_later(_SAVE_RETRY_SECONDS, self._save_again)
-
     def read_overrides(self) -> None:
-        """Apply the settings made with commands, if the disk hung at the start. Retry until it answers."""
+        """Save what the start has changed. If the disk hung then, apply the saved settings as soon as it answers."""
         if not self.lacks_overrides:
             if "server" in self.overrides.values:  # the file may have ended changes while the daemon was stopped
-                self.save_changed_pools(self.changed_pools)
+                self._save_changed_pools(self.changed_pools)
+            self.saver.retry()
         elif not self.overrides.is_unread or self.overrides.read():
             self.log(Level.INFO, f"{self.overrides.path} has been read: settings made with commands are in effect")
+            self.saver.retry()
             self._jobs.run_when_idle(self._use_saved)
         else:
             asyncio.get_running_loop().call_later(_READ_RETRY_SECONDS, self.read_overrides)
 
     def _use_saved(self) -> None:
         self.lacks_overrides = False
-        self._use_files(self.from_files, self._saved_pools(), lambda result, ended: self._changed(None, result))
+        self._use_files(self.from_files, self._saved_pools(), partial(self._changed, None))
 
     def _change(self, edit: Callable[[Config], Config], waiting: asyncio.Future[Result]) -> None:
         self._use(replace(self._loaded, config=edit(self._loaded.config)), partial(self._changed, waiting))

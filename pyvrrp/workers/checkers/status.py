@@ -18,7 +18,7 @@ from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table, has_full_service
 from pyvrrp.core.lvs.pool_health import health_of
-from pyvrrp.core.lvs.serving import UNPROVEN
+from pyvrrp.core.lvs.serving import UNCHECKED, UNPROVEN
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, RealServerSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.core.lvs.virtual_server_status import (
@@ -129,7 +129,7 @@ def _virtual_servers(
 
 
 def _remarks(virtual: VirtualServerState) -> Iterator[str]:
-    """The real servers whose weight is 0, perhaps because of a check, and those that are `UNPROVEN`.
+    """The real servers whose weight is 0, perhaps because of a check, and the `UNPROVEN` and `UNCHECKED` ones.
 
     Other directors do not get them.
     """
@@ -141,6 +141,8 @@ def _remarks(virtual: VirtualServerState) -> Iterator[str]:
                 if not check.checked or check.failures:
                     yield f"{UNPROVEN}{endpoint}"
                     break
+        elif not any(check.has_failed for check in server.checkers) and all(one.up for one in server.tracked_checks):
+            yield f"{UNCHECKED}{endpoint}"
 
 
 def _size(balancer: Balancer) -> int:

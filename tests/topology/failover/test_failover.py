@@ -102,7 +102,7 @@ def test_on_a_full_disk_and_without_a_name(lab: Lab, run: Run, monkeypatch: pyte
         lab.until_backup("d2")
         status, output, errors = run(failover, None, force=False)
         assert (status, output.split(".")[:4]) == (0, ["192", "0", "2", "2 is master of VI_1"])
-        assert "No space left on device. A restart of the daemon forgets this" in errors
+        assert "No space left on device. A stop of the daemon forgets this" in errors
         lab.until_master("d2")
         assert "No space left" in lab.daemons["d1"].show()["daemon"]["unsaved"]
         assert run(resume, None)[:2] == (0, "VI_1 takes part in elections again\n")

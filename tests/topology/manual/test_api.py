@@ -59,8 +59,14 @@ assert api.remove_server(OLD).alone == ()
 assert {address: real.weight for address, real in servers().items()} == {NEW: 7}
 assert api.reload(plan=True).changes == ()
 assert api.reload().applied and list(servers()) == [NEW]
-api.add_server(OLD, virtual_server=VIP, weight=None)
+assert api.add_server(OLD, virtual_server=VIP).weights == (1,)
 api.drain(OLD)
+for take in (lambda **more: api.remove_server(NEW, **more), lambda **more: api.set_weight(NEW, 0, **more)):
+    with pytest.raises(api.RefusedError, match="it is the last server"):
+        take()
+assert take(force=True).alone == (VIP,)
+assert api.remove_server(NEW, force=True).weights == ()
+api.add_server(NEW, virtual_server=VIP)
 with pytest.raises(api.RefusedError, match="it is the last server"):
     api.drain(NEW)
 assert api.drain(NEW, force=True).alone == (VIP,)

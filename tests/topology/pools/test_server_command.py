@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import socket
+import subprocess
 from collections.abc import Callable
 
 import pytest
 
 from pyvrrp.cli.drain import drain, drain_director, undrain
 from pyvrrp.cli.server import change
+from tests.topology.helpers.commands import restart
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import Lab
 from tests.topology.helpers.net import inside
@@ -26,6 +28,11 @@ Run = Callable[..., tuple[int, str, str]]
 def weights(lab: Lab) -> dict[str, int]:
     (service,) = lab.daemons["d1"].part("lvs")["virtual_servers"]
     return {server["address"]: server["weight"] for server in service["real_servers"]}
+
+
+def serving(lab: Lab) -> list[str]:
+    (service,) = lab.daemons["d1"].part("lvs")["virtual_servers"]
+    return [server["address"] for server in service["real_servers"] if server["in_pool"] and server["weight"]]
 
 
 @pytest.fixture
@@ -162,9 +169,47 @@ def test_the_last_server_that_works_is_named(lab: Lab, run: Run, capsys: pytest.
         assert drain("127.0.0.2:8080", virtual_server=None, wait=None, force=True, **wishes) == 0
         assert alone in capsys.readouterr().err
         assert undrain("127.0.0.2", **wishes) == 0
-        assert alone in run("weight", "127.0.0.2:8080", weight=0)[2]
+        for action, weight in (("weight", 0), ("remove", None)):
+            status, _, errors = run(action, "127.0.0.2:8080", weight=weight)
+            assert (status, "it is the last server" in " ".join(errors.split())) == (1, True), errors
+            assert f"pyvrrp server {action} 127.0.0.2:8080: refused" in log()
+        assert alone in run("weight", "127.0.0.2:8080", weight=0, force=True)[2]
         assert run("weight", "127.0.0.2:8080", weight=1)[2] == ""
-        assert alone in run("remove", "127.0.0.2:8080")[2]
+        assert alone in run("remove", "127.0.0.2:8080", force=True)[2]
+        assert run("add", "127.0.0.2:8080", virtual_server="192.0.2.10")[0] == 0
+        lab.until(lambda: serving(lab) == ["127.0.0.2:8080"], what="it has passed its check again")
+        with inside(lab.hosts["d1"].namespace):
+            successor = socket.create_server(("127.0.0.2", 8081))
+        with successor:
+            assert "with weight 1" in run("add", "127.0.0.2:8081", virtual_server="192.0.2.10")[1]
+            assert run("remove", "127.0.0.2:8080")[::2] == (0, ""), "it waits for the first check of the new one"
+            assert serving(lab) == ["127.0.0.2:8081"]
+
+
+def test_from_blue_to_green_on_a_full_disk(lab: Lab, run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A restart hands over what is not saved, and a stop saves it as soon as there is space."""
+    disk = lab.directory / "disk"
+    disk.mkdir()
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "tmpfs", disk], check=True)
+    try:
+        monkeypatch.setenv("STATE_DIRECTORY", str(disk))
+        (disk / "other").write_bytes(bytes(256 << 10))
+        lab.start("d1", OURS, CONF)
+        wishes = {"virtual_server": None, "wait": None, "socket": lab.daemons["d1"].socket, "netns": None}
+        assert "A stop of the daemon forgets this" in run("add", "192.0.2.21:81", virtual_server="192.0.2.10")[2]
+        assert drain("192.0.2.21:80", **wishes) == drain("192.0.2.22:80", **wishes) == 0
+        assert run("remove", "192.0.2.21:80")[0] == 0
+        green = {"192.0.2.21:81": 1, "192.0.2.22:80": 0}
+        assert weights(lab) == green
+        restart(lab)
+        assert weights(lab) == green
+        (disk / "other").unlink()
+        lab.stop("d1")
+        lab.start("d1", OURS, CONF)
+        assert weights(lab) == green
+        lab.stop("d1")
+    finally:
+        subprocess.run(["umount", "--lazy", disk], check=True)
 
 
 def test_changes_with_and_without_save(lab: Lab, run: Run) -> None:
@@ -174,7 +219,7 @@ def test_changes_with_and_without_save(lab: Lab, run: Run) -> None:
 
     status, output, errors = run("weight", "192.0.2.21:80", weight=7)
     assert (status, errors) == (0, "")
-    assert output.startswith("192.0.2.21:80 changed in [192.0.2.10]:tcp:80. That lasts until the file changes the")
+    assert output.startswith("192.0.2.21:80 changed in [192.0.2.10]:tcp:80. That lasts until the file changes this")
     assert run("add", "192.0.2.23:80", virtual_server="192.0.2.10", weight=2)[0] == 0
     assert run("remove", "192.0.2.21:80")[0] == 0
     reload(lab)

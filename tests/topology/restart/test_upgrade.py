@@ -155,31 +155,31 @@ def test_return_to_the_last_release(lab: Lab, tmp_path: Path, site: Path) -> Non
     assert lab.holders() == ["d1"]
 
 
-def test_the_last_release_opens_the_saved_changes_of_servers(lab: Lab, tmp_path: Path, site: Path) -> None:
-    """It does not apply them, but keeps them for the next upgrade."""
-    servers = "real_server 192.0.2.21 80 {\n}\nreal_server 192.0.2.22 80 {\n}\n"
+def test_the_changes_of_servers_last_in_both_directions(lab: Lab, tmp_path: Path, site: Path) -> None:
+    """The present commands also work with the daemon of the last release."""
+    servers = "real_server 192.0.2.21 80 {\n}\nreal_server 192.0.2.22 80 {\nweight 2\n}\n"
+    conf = f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\nlb_algo rr\nlb_kind NAT\n{servers}}}\n"
     replace_files(site, ROOT)
-    lab.start("d1", OURS, f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\nlb_algo rr\nlb_kind NAT\n{servers}}}\n")
+    lab.start("d1", OURS, conf)
     until_copied(lab)
     old, socket = unpack(LAST_RELEASE, tmp_path / "release"), lab.daemons["d1"].socket
 
     def weights() -> list[int]:
         return [server["weight"] for server in lab.daemons["d1"].part("lvs")["virtual_servers"][0]["real_servers"]]
 
-    api.add_server("192.0.2.23:80", virtual_server="192.0.2.10", weight=5, socket=socket)
+    run_commands(old, ["server add 192.0.2.23:80 --to 192.0.2.10 --weight 5", "server weight 192.0.2.22:80 7"], socket)
     api.drain("192.0.2.21", socket=socket)
-    restart(lab)
-    assert weights() == [0, 1, 5]
-    until_copied(lab)
+    lab.daemons["d1"].conf.write_text(conf.replace("weight 2", "weight 3"))
     replace_files(site, old)
     run_commands(old, ["restart"], socket)
-    assert weights() == [0, 1]
+    assert weights() == [0, 3, 5]
     until_copied(lab)
-    api.add_server("192.0.2.24:80", virtual_server="192.0.2.10", socket=socket)  # that release forgets it
-    api.undrain("192.0.2.21", socket=socket)  # it writes the file
+    commands = ["server add 192.0.2.24:80 --to 192.0.2.10", "server weight 192.0.2.22:80 0 --force", "reload"]
+    assert "added to [192.0.2.10]:tcp:80. That lasts" in run_commands(ROOT, commands, socket)
+    assert api.remove_server("192.0.2.21:80", force=True, socket=socket).weights == ()
     replace_files(site, ROOT)
     restart(lab)
-    assert weights() == [1, 1, 5]
+    assert weights() == [0, 5, 1]
 
 
 def test_a_slow_handover_in_both_directions(lab: Lab, tmp_path: Path, site: Path) -> None:

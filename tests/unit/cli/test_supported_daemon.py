@@ -43,12 +43,14 @@ CHANGES = [
 @pytest.fixture
 def daemon(tmp_path: Path) -> Iterator[SimpleNamespace]:
     """It refuses all commands except the plan of a reload."""
-    daemon = SimpleNamespace(path=str(tmp_path / "1.sock"), version="0.15.0", commands=[])
+    daemon = SimpleNamespace(path=str(tmp_path / "1.sock"), version="0.15.0", unsaved=None, commands=[])
 
     def respond(line: bytes) -> bytes:
         request = json.loads(line)
         if request["request"] == "picture":
-            return status_line(replace(EXAMPLE_STATUS, daemon=replace(DAEMON, version=daemon.version)))
+            return status_line(
+                replace(EXAMPLE_STATUS, daemon=replace(DAEMON, version=daemon.version, unsaved=daemon.unsaved))
+            )
         daemon.commands.append(request.get("name", "record"))
         if request.get("name") == "reload" and request["arguments"]["plan"]:
             return done_line(to_json(ReloadReport(file="k.conf", applied=None)))
@@ -112,3 +114,12 @@ def test_a_function_does_not_change_an_old_daemon(change, daemon) -> None:
 def test_a_function_that_only_reads_works(daemon) -> None:
     assert api.status(socket=daemon.path).daemon.version == "0.15.0"
     assert api.reload(plan=True, socket=daemon.path).applied is None
+
+
+@pytest.mark.parametrize("command", ["restart", "restart --plan"])
+@pytest.mark.parametrize(("version", "is_refused"), [("0.16.0", True), ("0.17.0", False)])
+def test_no_restart_makes_a_daemon_forget_unsaved_settings(command, version, is_refused, daemon, run, capsys) -> None:
+    daemon.version, daemon.unsaved = version, "the disk is full"
+    assert run(command) == 1
+    assert ("restart" not in daemon.commands) == is_refused
+    assert ("would forget settings made with commands" in " ".join(capsys.readouterr().err.split())) == is_refused

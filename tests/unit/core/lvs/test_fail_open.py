@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from pyvrrp.core.lvs.messages import Action, CheckFinished, ReportVirtualServer, StartCheck, TimePassed
-from pyvrrp.extensions.real_servers.pools import without_server
+from pyvrrp.extensions.real_servers.pools import read_health, unserved_pools
 from pyvrrp.model.checkers import ConnectOptions, HttpCheck, Url
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
@@ -119,8 +119,8 @@ def test_drained_servers_keep_their_connections_and_get_no_new_ones(driver: Driv
 async def test_drain_warns_only_if_no_server_is_left(driver: Driver) -> None:
     running = AsyncMock()
     running.workers.read_snapshot.side_effect = lambda _, part: "".join(pieces(driver.balancer, lambda _: None, part))
-    assert not await without_server(running, apply_drain(pool(), {A: []}).virtual_servers)
-    assert await without_server(running, apply_drain(pool(), {A: [], B: [], C: []}).virtual_servers)
+    assert not unserved_pools(await read_health(running), apply_drain(pool(), {A: []}).virtual_servers)
+    assert unserved_pools(await read_health(running), apply_drain(pool(), {A: [], B: [], C: []}).virtual_servers)
 
 
 def test_a_reload_turns_it_off_and_on(driver: Driver) -> None:

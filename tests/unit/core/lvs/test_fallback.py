@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from pyvrrp.config.agreement import settings_of_server
-from pyvrrp.config.lvs.server_changes import apply_changes
+from pyvrrp.config.lvs.server_changes import apply_lines
 from pyvrrp.core.lvs.ipvs_table import SetDestination, SetService
 from pyvrrp.core.lvs.messages import TableRead
 from pyvrrp.extensions.real_servers.pools import scheduler_warnings
@@ -38,7 +38,7 @@ def drain(before: Config, server: Endpoint = RS1) -> Config:
 
 def set_weight(before: Config, server: Endpoint = RS1, weight: int = 0) -> Config:
     change = ServerChange(server=server, weight=weight, virtual_server=str(before.virtual_servers[0].key))
-    return replace(before, virtual_servers=apply_changes(before.virtual_servers, [change]))
+    return replace(before, virtual_servers=apply_lines(before.virtual_servers, [change], pytest.fail)[0])
 
 
 def flags(driver: Driver) -> list[int]:

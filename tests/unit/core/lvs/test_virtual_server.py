@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pyvrrp.config.lvs.server_changes import apply_changes, parse_change
+from pyvrrp.config.lvs.server_changes import apply_lines, parse_change
 from pyvrrp.core.lvs.ipvs_table import AddDestination, RemoveDestination, SetDestination
 from pyvrrp.core.lvs.messages import ReportRealServer, ReportVirtualServer
 from pyvrrp.model.lvs import SorryServer
@@ -166,7 +166,7 @@ def test_the_quorum_is_not_more_than_the_weights_after_pyvrrp_server(change: str
     before = config(virtual_server(*BOTH, real_server(RS3), quorum=4, sorry_server=SORRY))
     driver = Driver(before, table={})
     changes = (parse_change(f"10.0.0.1:80 {change} {NAME}".split()),)
-    driver.reload(replace(before, virtual_servers=apply_changes(before.virtual_servers, changes)))
+    driver.reload(replace(before, virtual_servers=apply_lines(before.virtual_servers, changes, pytest.fail)[0]))
     assert driver.balancer.snapshot(None).virtual_servers[0].quorum == 2
     assert driver.weights["10.0.0.2:80"] == driver.weights["10.0.0.3:80"] == 1
     assert not any("quorum" in text for text in driver.logs)

@@ -98,6 +98,7 @@ def test_what_released_clients_send_is_valid(command: str, arguments: dict[str, 
         ("server", {"action": "remove", "server": SERVER, "weight": 0}, "remove has no argument 'weight'"),
         ("server", {"action": "remove", "server": SERVER, "from": VIP}, "no argument 'from'"),
         ("server", {"action": "add", "server": SERVER, "weight": 1}, "needs the argument virtual_server"),
+        ("server", {"action": "add", "server": SERVER, "virtual_server": VIP, "force": True}, "no argument 'force'"),
         ("server", {"action": "weight", "server": SERVER}, "needs the argument weight"),
     ],
 )

@@ -50,8 +50,8 @@ async def test_the_client_gets_its_answer_before_the_replacement(supervisor) -> 
 
 async def test_a_dry_run_only_tests_the_program(supervisor) -> None:
     await restart.run(supervisor, {"plan": True})
-    restart.test_command.assert_called_once_with(COMMAND)
-    assert supervisor.method_calls == []
+    restart.test_command.assert_called_once_with(COMMAND, supervisor.running.overrides.unsaved)
+    assert [name for name, _, _ in supervisor.method_calls] == ["running.saver.try_last_time"]
 
 
 @pytest.mark.parametrize("result", ["it is broken", OSError("it is broken")])
@@ -82,8 +82,14 @@ async def test_a_drain_that_begins_during_the_reload(supervisor) -> None:
 )
 def test_a_program_that_is_too_old_cannot_take_over(version, is_refused) -> None:
     program = [sys.executable, "-c", f"import sys; sys.stderr.write('pyvrrpd {version} (commit 1a2b3c4d)')"]
-    reason = new_program.test_command(program)
+    reason = new_program.test_command(program, None)
     if is_refused:
         assert f"is version {version}, but only 0.16.0 or later can take over. Run systemctl restart pyvrrp" in reason
     else:
         assert reason is None
+
+
+@pytest.mark.parametrize(("version", "is_refused"), [("0.16.0", True), ("0.17.0", False)])
+def test_a_program_that_would_forget_unsaved_settings_cannot_take_over(version, is_refused) -> None:
+    command = [sys.executable, "-c", f"import sys; print('pyvrrpd {version}', file=sys.stderr)"]
+    assert ("would forget settings" in str(new_program.test_command(command, "the disk is full"))) == is_refused

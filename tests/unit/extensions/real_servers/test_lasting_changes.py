@@ -1,4 +1,4 @@
-"""The changes of `pyvrrp server` last until the file changes the servers of their pool."""
+"""The changes of `pyvrrp server` last until the file changes their server, or has other servers in their pool."""
 
 from __future__ import annotations
 
@@ -10,19 +10,24 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.core.notes import Level
+from pyvrrp.extensions.real_servers.server_command import run
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.views import notes
+from pyvrrp.supervision.reload.server_overrides import PoolChanges, follow
+from tests.linear import Life, assert_linear
+from tests.unit.config.helpers.files import loaded
 from tests.unit.daemon.commands.helpers.running import Running
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 A, B, C, D = (f"10.0.0.{number}:80" for number in (1, 2, 3, 4))
 FIRST = "real_server 10.0.0.1 80 {\nweight 3\nTCP_CHECK {\n}\n}\n"
 SECOND = "real_server 10.0.0.2 80 {\nweight 2\nTCP_CHECK {\nconnect_port 8080\n}\n}\n"
+FOURTH = SECOND.replace("10.0.0.2", "10.0.0.4")
 WEB = f"virtual_server 192.0.2.10 80 {{\nlb_algo wrr\nlb_kind NAT\nprotocol TCP\n{FIRST}{SECOND}}}\n"
 MAIL = WEB.replace(" 80 ", " 25 ").replace("10.0.0.", "10.0.1.")
 FILE = f"{WEB}{MAIL}include pyvrrp-servers.conf\n"
-REPLACED = {C: 1}
-STORED = [{"virtual_server": "[192.0.2.10]:tcp:80", "file": {A: 3, B: 2}, "changes": {C: 1, A: None, B: None}}]
+REPLACED = {C: 2}
+STORED = [{"virtual_server": "[192.0.2.10]:tcp:80", "file": {A: 3, B: 2}, "changes": {C: 2, A: None, B: None}}]
 
 
 @pytest.fixture
@@ -40,8 +45,9 @@ def replace_servers(running: Running) -> None:
 def reload(running: Running, text: str) -> None:
     Path(running.file).write_text(text)
     planned = running.plan(running.read_new()[0])
-    assert asyncio.run(running.reload()).applied
-    assert running.config == planned
+    result = asyncio.run(running.reload())
+    assert result.applied
+    assert (running.config, result.ended) == planned
 
 
 def weights(running: Running) -> dict[str, int]:
@@ -68,7 +74,7 @@ def test_other_edits_keep_them(running: Running, use, old: str, new: str) -> Non
 @USE
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
-    [("10.0.0.2", "10.0.0.4", {A: 3, D: 2}), ("weight 3", "weight 4", {A: 4, B: 2}), (SECOND, "", {A: 3})],
+    [("10.0.0.2", "10.0.0.4", {A: 3, D: 2}), (SECOND, "", {A: 3}), (SECOND, SECOND + FOURTH, {A: 3, B: 2, D: 2})],
 )
 def test_an_edit_of_the_servers_ends_them_for_good(running: Running, use, old: str, new: str, expected: dict) -> None:
     replace_servers(running)
@@ -77,6 +83,66 @@ def test_an_edit_of_the_servers_ends_them_for_good(running: Running, use, old: s
     assert "the changes of [192.0.2.10]:tcp:80 have ended" in str(running.log.call_args_list)
     use(running, FILE)
     assert weights(running) == {A: 3, B: 2}
+
+
+@USE
+@pytest.mark.parametrize("command", [("remove", A), ("weight", A, 9), ("weight", A, 4)])
+def test_an_edited_weight_ends_only_the_change_of_its_server(running: Running, use, command: tuple) -> None:
+    for each in (("add", C), ("remove", B), command):
+        running.command(*each, save=False)
+    use(running, FILE.replace("weight 3", "weight 4"))
+    assert weights(running) == {A: 4, C: 2}
+    assert f"have ended for {A}: the file has another weight" in str(running.log.call_args_list)
+    use(running, FILE)
+    assert weights(running) == {A: 3, C: 2}
+
+
+@pytest.mark.parametrize("command", [("add", D), ("remove", B), ("weight", B, 7), ("weight", C, 7)])
+def test_they_survive_a_kill_between_the_two_writes_of_save(running: Running, tmp_path: Path, command: tuple) -> None:
+    running.command("add", C, save=False)
+    running.command("remove", A, save=False)
+    before = (tmp_path / "overrides.json").read_bytes()
+    running.command(*command)
+    expected = weights(running)
+    (tmp_path / "overrides.json").write_bytes(before)
+    running.start()
+    assert weights(running) == expected
+
+
+def test_a_server_that_is_added_to_the_saved_file_by_hand_ends_them(running: Running) -> None:
+    replace_servers(running)
+    running.saved.write_text(f"server_changes {{\n{D} weight 1 [192.0.2.10]:tcp:80\n}}\n")
+    reload(running, FILE)
+    assert weights(running) == {A: 3, B: 2, D: 1}
+
+
+def test_they_follow_the_right_one_of_two_pools_with_the_same_servers(running: Running) -> None:
+    text = WEB + WEB.replace("192.0.2.10 80", "192.0.2.10 81").replace("weight 3", "weight 9")
+    running.start(text)
+    asyncio.run(run(running, {"action": "remove", "server": B, "virtual_server": "192.0.2.10:81"}))
+    reload(running, text.replace("192.0.2.10", "192.0.2.11"))
+    assert [len(pool.real_servers) for pool in running.config.virtual_servers] == [2, 1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("shape", ["one pool", "many pools"])
+def test_the_work_is_linear(shape: str) -> None:
+    def life(count: int) -> Life:
+        names = [f"10.1.{number // 250}.{number % 250 + 1}" for number in range(2 * count)]
+        pools = [names] if shape == "one pool" else [names[at : at + 2] for at in range(0, len(names), 2)]
+        text, lines, changes = "", "", []
+        for port, servers in enumerate(pools, 1):
+            name, blocks, added = f"[192.0.2.10]:tcp:{port}", servers[::2], [f"{one}:80" for one in servers[1::2]]
+            text += f"virtual_server 192.0.2.10 {port} {{\nprotocol TCP\nlb_kind NAT\n"
+            text += "".join(f"real_server {server} 80 {{\nTCP_CHECK {{\n}}\n}}\n" for server in blocks) + "}\n"
+            lines += "".join(f"{server} weight 1 {name}\n" for server in added)
+            changes.append(PoolChanges(name, {f"{server}:80": 1 for server in blocks}, dict.fromkeys(added, 1)))
+        old, moved = loaded(text).config, loaded(text.replace("192.0.2.10", "192.0.2.11")).config
+        yield "saved lines", lambda: loaded(f"{text}server_changes {{\n{lines}}}\n")
+        yield "lasting changes", lambda: follow(changes, old, old)
+        yield "other VIPs", lambda: follow(changes[::-1], old, moved)
+
+    assert_linear(life)
 
 
 def test_they_follow_a_pool_to_another_address(running: Running) -> None:
@@ -95,7 +161,7 @@ def test_the_file_decides_if_no_check_fits_an_added_server_any_more(running: Run
 def test_the_undo_of_a_reload_brings_them_back(running: Running) -> None:
     replace_servers(running)
     reload(running, FILE.replace("weight 3", "weight 4"))
-    assert running.weights(running.plan(running.read_previous()[0], is_previous=True)) == REPLACED
+    assert running.weights(running.plan(running.read_previous()[0], is_previous=True)[0]) == REPLACED
     assert asyncio.run(running.undo_reload()).applied
     assert weights(running) == REPLACED
     reload(running, FILE)

@@ -32,10 +32,10 @@ def test_values_are_read_again(tmp_path):
     directory = str(tmp_path / "new" / "daemon")
     overrides = Overrides(directory)
     assert (overrides.values, overrides.problem) == ({}, None)
-    overrides.save("failover", ["VI_1"])
-    overrides.save("drain", {"192.0.2.1:80": 0})
+    overrides.save("failover", {"VI_1": "on"})
+    overrides.save("drain", {"192.0.2.1:80": []})
     overrides.save("failover", None)
-    assert Overrides(directory).values == {"drain": {"192.0.2.1:80": 0}}
+    assert Overrides(directory).values == {"drain": {"192.0.2.1:80": []}}
     assert os.listdir(directory) == ["overrides.json"]
     assert os.stat(overrides.path).st_mode & 0o777 == 0o600
 
@@ -44,7 +44,7 @@ def test_others_may_enter_a_new_directory(tmp_path):
     """The daemon's events are in it, and a group may read them."""
     before = os.umask(STRICT_UMASK)
     try:
-        Overrides(str(tmp_path / "new" / "daemon")).save("failover", ["VI_1"])
+        Overrides(str(tmp_path / "new" / "daemon")).save("failover", {"VI_1": "on"})
     finally:
         os.umask(before)
     assert [path.stat().st_mode & 0o777 for path in (tmp_path / "new", tmp_path / "new" / "daemon")] == [0o755, 0o755]
@@ -54,7 +54,7 @@ def test_a_command_does_not_wait_for_a_disk_that_does_not_answer(tmp_path, monke
     overrides = Overrides(str(tmp_path))
     with monkeypatch.context() as patch:
         patch.setattr(overrides_file, "write_file", lambda *arguments: time.sleep(600))
-        overrides.save("failover", ["VI_1"])
+        overrides.save("failover", {"VI_1": "on"})
     assert "no answer from the disk" in overrides.unsaved
     overrides.write()
     assert overrides.unsaved is None
@@ -68,13 +68,13 @@ def test_the_disk_does_not_answer_at_the_start(tmp_path):
     os.mkfifo(path)  # open(2) waits for a writer
     overrides = Overrides(str(tmp_path))
     assert overrides.is_unread
-    overrides.save("failover", ["VI_1"])
+    overrides.save("failover", {"VI_1": "on"})
     assert "no answer from the disk" in overrides.unsaved
     path.unlink()
-    path.write_text('{"drain": {"192.0.2.1:80": 0}, "failover": ["old"]}')
+    path.write_text('{"drain": {"192.0.2.1:80": []}, "failover": {"old": "on"}}')
     overrides.write()
     assert overrides.unsaved is None
-    assert Overrides(str(tmp_path)).values == {"drain": {"192.0.2.1:80": 0}, "failover": ["VI_1"]}
+    assert Overrides(str(tmp_path)).values == {"drain": {"192.0.2.1:80": []}, "failover": {"old": "on", "VI_1": "on"}}
 
 
 @pytest.mark.parametrize("content", [b"", b"[]", b'{"failover": ', b"\xff"])
@@ -90,14 +90,13 @@ def test_a_value_that_cannot_be_saved_is_in_effect_nevertheless(tmp_path):
     directory = tmp_path / "file"
     directory.touch()
     overrides = Overrides(str(directory))
-    assert overrides.problem is not None  # not a directory
-    overrides.save("failover", ["VI_1"])
-    assert overrides.values == {"failover": ["VI_1"]}
+    overrides.save("failover", {"VI_1": "on"})
+    assert overrides.values == {"failover": {"VI_1": "on"}}
     assert "file" in overrides.unsaved
     directory.unlink()
     overrides.write()
     assert overrides.unsaved is None
-    assert Overrides(str(directory)).values == {"failover": ["VI_1"]}
+    assert Overrides(str(directory)).values == {"failover": {"VI_1": "on"}}
 
 
 def test_a_write_that_fails_keeps_the_old_file(tmp_path, monkeypatch):
@@ -109,7 +108,7 @@ def test_a_write_that_fails_keeps_the_old_file(tmp_path, monkeypatch):
 
     monkeypatch.setattr(os, "fsync", full)
     with pytest.raises(OSError, match="No space"):
-        write_file(str(path), json.dumps({"failover": ["VI_1"]}).encode())
+        write_file(str(path), json.dumps({"failover": {"VI_1": "on"}}).encode())
     assert path.read_bytes() == b"{}"
     assert os.listdir(tmp_path) == ["overrides.json"]
 

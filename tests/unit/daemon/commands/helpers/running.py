@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -39,8 +40,8 @@ class Running(RunningConfig):
             self.saved.write_bytes(servers)
         self.start()
 
-    def start(self, text: str | None = None) -> None:
-        """Begin again like a new daemon, perhaps with another file."""
+    def start(self, text: str | None = None, handed: dict | None = None) -> None:
+        """Begin again like a new daemon, perhaps with another file. `handed` comes from a former program."""
         file = self.directory / "keepalived.conf"
         if text is not None:
             file.write_text(text)
@@ -53,7 +54,11 @@ class Running(RunningConfig):
         again = partial(read, options, None)
         super().__init__(again(), again, str(file), "pid", str(self.directory), Mock(), **parts)
         self.files_answer = AsyncMock(return_value=None)  # it would fork
+        self.take_over(handed or {})
         self.read_overrides()
+
+    def restart(self) -> None:
+        self.start(handed=json.loads(json.dumps(self.hand_over())))
 
     def command(self, action: str, server: str, weight: int | None = None, *, save: bool = True) -> Any:
         wishes = {"action": action, "server": server, "weight": weight, "save": save}

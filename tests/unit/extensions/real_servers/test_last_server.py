@@ -1,0 +1,107 @@
+"""`server remove` and `server weight 0` keep the last working server of a pool, as `drain` does."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pyvrrp.extensions.real_servers import last_server
+from tests.unit.extensions.real_servers.helpers.slow_workers import CHECK, SlowWorkers, pool
+
+A, B, NEW = (f"10.0.0.{number}:80" for number in (1, 2, 3))
+TAKE = pytest.mark.parametrize("how", ["remove", "weight"])
+TAKE_OR_DRAIN = pytest.mark.parametrize("how", ["remove", "weight", "drain"])
+
+
+@pytest.fixture(autouse=True)
+def _quick_polls(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(last_server, "_POLL_SECONDS", 0.001)
+
+
+def started(directory: Path, weights: dict[str, int], dead: str = "", lines: str = "lb_algo wrr") -> SlowWorkers:
+    director = SlowWorkers(directory, pool(weights, lines=lines, check=CHECK))
+    director.dead = set(dead.split())
+    director.run_checks()
+    return director
+
+
+async def take(director: SlowWorkers, how: str, server: str, **more: Any) -> Any:
+    if how == "drain":
+        return await director.ask("drain", server=server)
+    return await director.server(how, server, 0 if how == "weight" else None, **more)
+
+
+@TAKE
+@pytest.mark.parametrize(("weight", "state"), [(1, "is down"), (0, "has weight 0"), (1, "is drained")])
+async def test_it_needs_force(tmp_path: Path, how: str, weight: int, state: str) -> None:
+    director = started(tmp_path, {A: 1, B: weight}, dead=B if state == "is down" else "")
+    if state == "is drained":
+        await director.ask("drain", server=B)
+    refusal = await take(director, how, A, save=True)
+    assert f"it is the last server of [192.0.2.10]:tcp:80 that takes new connections: {B} {state}" in refusal
+    assert refusal.endswith("add --force")
+    assert f"pyvrrp server {how} {A}: refused: {refusal}" in director.logged
+    assert (director.serving(), director.saved.exists(), director.changed_pools) == ({A: 1}, False, ())
+    assert (await take(director, how, A, force=True))["alone"] == ["192.0.2.10:80"]
+    assert director.serving() == {}
+
+
+@TAKE
+async def test_all_ports_of_a_machine_count_together(tmp_path: Path, how: str) -> None:
+    director = started(tmp_path, {"[fd00::1]:80": 1, "[fd00::1]:81": 1, "[fd00::2]:80": 1}, dead="[fd00::2]:80")
+    assert "it is the last server" in await take(director, how, "fd00::1")
+    assert (await take(director, how, "[fd00::1]:80"))["alone"] == []
+
+
+@TAKE
+@pytest.mark.parametrize(
+    ("dead", "lines"),
+    [("", ""), (A, ""), (f"{A} {B}", ""), (B, "sorry_server 10.0.0.9 80")],
+    ids=["another works", "it is dead", "all are dead", "sorry server"],
+)
+async def test_no_client_is_harmed(tmp_path: Path, how: str, dead: str, lines: str) -> None:
+    director = started(tmp_path, {A: 1, B: 1}, dead, f"lb_algo wrr\n{lines}")
+    assert isinstance(await take(director, how, A), dict)
+    assert A not in director.serving()
+
+
+async def test_a_drained_server_needs_no_force(tmp_path: Path) -> None:
+    director = started(tmp_path, {A: 1, B: 1}, dead=B)
+    await director.ask("drain", server=A, force=True)
+    assert isinstance(await director.server("remove", A), dict)
+
+
+@TAKE_OR_DRAIN
+@pytest.mark.parametrize("works", [True, False])
+async def test_it_waits_for_the_first_check_of_an_added_server(tmp_path: Path, how: str, works: bool) -> None:
+    director = started(tmp_path, {A: 1}, dead="" if works else NEW)
+    await director.server("add", NEW)
+    taking = asyncio.create_task(take(director, how, A))
+    while director.workers.read_snapshot.call_count < 3:
+        await asyncio.sleep(0.001)
+    assert isinstance(await director.server("weight", NEW, 2), dict), "other commands do not wait"
+    assert (taking.done(), director.serving()) == (False, {A: 1})
+    director.run_checks()
+    answer = await taking
+    assert director.serving() == ({NEW: 2} if works else {A: 1})
+    assert works or f"{NEW} is down. Nothing was changed" in answer
+
+
+@TAKE_OR_DRAIN
+async def test_the_wait_has_a_limit(tmp_path: Path, how: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(last_server, "FIRST_CHECK_SECONDS", 0.01)
+    director = started(tmp_path, {A: 1})
+    await director.server("add", NEW)
+    assert "The first checks have not ended within 0.01 s" in await take(director, how, A)
+    assert director.serving() == {A: 1}
+
+
+async def test_it_does_not_wait_for_a_server_that_would_get_no_clients(tmp_path: Path) -> None:
+    director = started(tmp_path, {A: 1})
+    await director.ask("server", action="add", server=NEW, virtual_server="192.0.2.10", weight=0)
+    director.workers.read_snapshot.reset_mock()
+    assert f"{NEW} has weight 0" in await director.server("remove", A)
+    assert director.workers.read_snapshot.call_count == 1
