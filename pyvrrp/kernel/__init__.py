@@ -10,6 +10,7 @@
 | **Basics** | |
 | errno to `KernelError`; calls that some builds of Python or musl lack | `errors`, `libc` |
 | the netlink socket; network namespaces | `netlink`, `netns` |
+| requests that can wait for the kernel's lock for network settings | `network_lock` |
 | the clock and timers | `timer` |
 | sysctls; their original values, for the cleanup after a crash | `sysctl`, `saved_settings` |
 | reading configuration files; watching files | `config_files`, `inotify` |

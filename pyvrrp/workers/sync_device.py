@@ -9,11 +9,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.ipvs_settings import SyncRole, plan_sync
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.rtnetlink import dump_addresses
 from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
@@ -67,6 +69,8 @@ class SyncDeviceWatch:
             device = self._read_device(daemon)
         except KernelError:  # the worker reports a missing namespace
             return
+        if device is None:
+            return
         if self._bound is None or device == self._bound:
             self._bound = device
         elif not device.number:
@@ -75,7 +79,8 @@ class SyncDeviceWatch:
         elif self._restart(daemon.interface):
             self._bound = device
 
-    def _read_device(self, daemon: SyncDaemon) -> _Device:
+    def _read_device(self, daemon: SyncDaemon) -> _Device | None:
+        """None while the kernel's network lock is busy."""
         if self._netlink is None:
             with visit(self._namespace):
                 self._netlink = Netlink(NETLINK_ROUTE)
@@ -84,8 +89,10 @@ class SyncDeviceWatch:
             return _Device(0, has_address=False)
         if self._bound == _Device(index, has_address=True):
             return self._bound
+        if (entries := network_lock.ask(partial(dump_addresses, self._netlink, index), None)) is None:
+            return None
         version = 4 if daemon.group is None else daemon.group.version
-        own = (entry for entry in dump_addresses(self._netlink, index) if entry.index == index)
+        own = (entry for entry in entries if entry.index == index)
         return _Device(index, any(entry.usable and entry.address.version == version for entry in own))
 
     def _restart(self, interface: str) -> bool:

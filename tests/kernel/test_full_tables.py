@@ -85,6 +85,21 @@ def test_full_conntrack_tables_cause_no_split_brain(lab: Lab, version: int, unic
     lab.until_logged("d2", "the conntrack table has room again")
 
 
+def test_an_instance_that_a_reload_adds_at_a_peak_has_one_master(lab: Lab) -> None:
+    for host in lab.hosts.values():
+        track_connections(host)
+    start_pair(lab, 4, False, "")
+    new_vip = "192.0.2.101"
+    with FullTables() as tables:
+        tables.fill_conntrack(*lab.hosts.values())
+        for name, priority in (("d1", 150), ("d2", 100)):
+            lab.until_logged(name, "the conntrack table is full")
+            new = instance("NEW", vrid=52, priority=priority, interval=INTERVAL, vips=(new_vip,))
+            lab.reload(name, lab.daemons[name].conf.read_text(), new)
+            lab.until_logged(name, "(NEW) Entering")
+        lab.until_master("d1", new_vip, lasting=LONGER_THAN_A_TAKEOVER)
+
+
 @pytest.mark.parametrize(
     ("version", "unicast", "more"),
     [

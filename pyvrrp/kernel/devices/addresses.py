@@ -16,6 +16,7 @@ from ipaddress import IPv4Address, IPv6Address, IPv6Interface
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices import rtnetlink as rt
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, Message, Netlink, attribute, attributes
@@ -190,14 +191,20 @@ class LinuxAddresses:
     """
 
     def __init__(self) -> None:
-        self._netlink = Netlink(NETLINK_ROUTE)
+        self._socket = Netlink(NETLINK_ROUTE)
         self._expiring: dict[tuple[str, Interface], Micros] = {}
         """Our addresses with a lifetime, by device and address, and when they were added."""
 
     @property
+    def _netlink(self) -> Netlink:
+        """A renewal that waits in the thread of `network_lock` comes first: it would add a removed address again."""
+        network_lock.finish_requests()
+        return self._socket
+
+    @property
     def port(self) -> int:
         """Netlink port number of the socket that adds and removes addresses."""
-        return self._netlink.port
+        return self._socket.port
 
     def close(self) -> None:
         self._netlink.close()
@@ -296,7 +303,7 @@ class LinuxAddresses:
 
     def removal(self, virtual: VirtualAddress) -> Message:
         """Return the message that removes the address. Raises KernelError without its device."""
-        index = self._netlink.former_index(virtual.dev)
+        index = self._socket.former_index(virtual.dev)
         if not index:
             raise kernel_error(errno.ENODEV, f"find {virtual.dev}")
         return encode_remove(virtual, index)

@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices import rtnetlink as rt
 from pyvrrp.kernel.devices.addresses import PROTOCOL, change_addresses
 from pyvrrp.kernel.netlink import (
@@ -61,7 +62,13 @@ class ExpiringAddresses:
     """The addresses of the network namespace in which it is created."""
 
     def __init__(self) -> None:
-        self._netlink = Netlink(NETLINK_ROUTE)
+        self._socket = Netlink(NETLINK_ROUTE)
+
+    @property
+    def _netlink(self) -> Netlink:
+        """A renewal that waits in the thread of `network_lock` comes first: it would add a removed address again."""
+        network_lock.finish_requests()
+        return self._socket
 
     def close(self) -> None:
         self._netlink.close()

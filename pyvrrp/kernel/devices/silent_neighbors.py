@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import Final
 
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.neighbor import SignsOfLife
 from pyvrrp.kernel.netfilter.tables import read_neighbors
 from pyvrrp.kernel.routes.route_lookups import Packet, next_neighbors
@@ -22,8 +24,13 @@ _asked_at: Final = deque[Micros](_QUESTIONS_PER_SECOND * [-SECOND], maxlen=_QUES
 def is_silent(server: Address, *, source: Address | None = None, device: int = 0, mark: int = 0) -> bool:
     """Whether the kernel has asked in vain for this server, or for the router that leads to it.
 
-    It also lets the kernel ask again, for the next call. False if that proves nothing, as with a static entry.
+    It also lets the kernel ask again, for the next call. False if that proves nothing, as with a static entry, or
+    while the kernel's network lock is busy.
     """
+    return network_lock.ask(partial(_is_silent, server, source, device, mark), otherwise=False)
+
+
+def _is_silent(server: Address, source: Address | None, device: int, mark: int) -> bool:
     try:
         if (hop := next_neighbors([Packet(server, source, mark=mark, output_device=device)])[0]) is None:
             return False

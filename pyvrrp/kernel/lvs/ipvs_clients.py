@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.rtnetlink import IFADDRMSG, RTM_GETADDR, parse_address
 from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.lvs.ipvs_listing import ConnectionReader, Row, parse_endpoint, parse_rows
@@ -78,7 +79,10 @@ class ClientTable:
                     self._add(row)
                 yield
             self.is_complete = reader.is_complete
-        for address in _own_addresses() if self._groups or self._served else ():
+        own = _own_addresses() if self._groups or self._served else ()
+        if own is None:  # the director's own connections would count as clients
+            self.is_complete = False
+        for address in own or ():
             self._own.add(spell(address))
             yield
 
@@ -205,10 +209,18 @@ def _timeouts() -> dict[str, int]:
     return _FIXED_TIMEOUTS
 
 
-def _own_addresses() -> Iterator[Address]:
+def _own_addresses() -> Iterator[Address] | None:
+    """None while the kernel's network lock is busy."""
+    if (bodies := network_lock.ask(_list_addresses, None)) is None:
+        return None
+    return (message.address for message in map(parse_address, bodies) if message is not None)
+
+
+def _list_addresses() -> list[bytes]:
     with suppress(KernelError), closing(Netlink(NETLINK_ROUTE)) as netlink:
-        for bodies in netlink.dump_in_parts(RTM_GETADDR, bytes(IFADDRMSG.size), "list addresses"):
-            yield from (message.address for message in map(parse_address, bodies) if message is not None)
+        parts = netlink.dump_in_parts(RTM_GETADDR, bytes(IFADDRMSG.size), "list addresses")
+        return [body for bodies in parts for body in bodies]
+    return []
 
 
 def spell(address: Address) -> str:

@@ -6,13 +6,13 @@ With a full neighbor table, the entries of the multicast groups and the unicast 
 
 from __future__ import annotations
 
-import _thread
 import errno
 import os
 import socket
 from collections import deque
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from ipaddress import IPv4Address, IPv6Address
 from select import EPOLLIN, epoll
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from pyvrrp.core.kernel_tables import NEIGHBORS, KernelTable, TableWarnings
 from pyvrrp.core.vrrp.bypass import Admission, Copies, FirewallDrops, Surroundings
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.neighbor import NeighborEntries
 from pyvrrp.kernel.netfilter import tables
 from pyvrrp.kernel.routes import route_lookups
@@ -61,6 +62,12 @@ class _Hop(NamedTuple):
     device: str
     mac: bytes | None
     """None if the neighbor has not answered."""
+
+
+class _Neighbor(NamedTuple):
+    device_index: int
+    address: Address
+    is_pinned: bool
 
 
 class _Arrival(NamedTuple):
@@ -108,6 +115,7 @@ class Bypass:
         self._copies = Copies()
         # The neighbor tables.
         self._entries = NeighborEntries()
+        self._macs = network_lock.Readings(partial(_resolve, self._entries))
         self._crowded: set[int] = set()
         """The IP versions whose table was full, and has no room yet."""
         self._neighbors_read_at: dict[int, Micros] = dict.fromkeys(NEIGHBORS, -_NEIGHBORS_INTERVAL)
@@ -152,6 +160,7 @@ class Bypass:
 
     def close(self) -> None:
         self._close_sockets()
+        network_lock.finish_requests()
         for version in self._crowded:
             self._entries.unpin_all(version)
         self._crowded.clear()
@@ -323,22 +332,24 @@ class Bypass:
             _, sock = self._sockets.popitem()
             self._readable.unregister(sock)
             try:
-                _thread.start_new_thread(sock.close, ())
+                network_lock.start_thread(sock.close)
             except RuntimeError:  # there is no room for a thread
                 sock.close()
 
     # ---- Neighbors.
 
     def _read_neighbors(self, version: int, at: Micros) -> None:
-        self._neighbors_read_at[version] = at
-        if (table := tables.read_neighbors(version)) is None:
+        table = tables.read_neighbors(version)
+        if not network_lock.is_busy():  # otherwise the next call gets the late answer
+            self._neighbors_read_at[version] = at
+        if table is None:
             return
         self._report(self._warnings.update(table))
         if table.is_full:
             self._crowded.add(version)
         elif version in self._crowded and not self._warnings.is_active(table.name):
             self._crowded.remove(version)
-            self._entries.unpin_all(version)
+            network_lock.Request(partial(self._entries.unpin_all, version)).wait()
 
     def _upkeep(self, at: Micros) -> None:
         """Keep the MAC addresses of the peers known. Without an entry for a peer, the kernel does not even answer its
@@ -362,13 +373,17 @@ class Bypass:
                 (route,) = route_lookups.next_hops([route_lookups.Packet(destination, source, output_device=index)])
                 index, gateway = route or (index, None)
             device = socket.if_indextoname(index)
-            mac = self._entries.resolve(index, gateway or destination, pin=destination.version in self._crowded)
+            mac = self._macs.read(_Neighbor(index, gateway or destination, destination.version in self._crowded))
         except (OSError, KernelError):
             return None
         hop = self._hops[interface, destination] = _Hop(device, mac)
         if mac is not None and gateway is None:
             self._peer_macs[destination] = mac
         return hop
+
+
+def _resolve(entries: NeighborEntries, neighbor: _Neighbor) -> bytes | None:
+    return entries.resolve(neighbor.device_index, neighbor.address, pin=neighbor.is_pinned)
 
 
 def _router_id(payload: bytes, protocol: int) -> bytes:

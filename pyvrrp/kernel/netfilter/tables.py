@@ -10,6 +10,7 @@ from typing import Final
 
 from pyvrrp.core.kernel_tables import CONNTRACK, NEIGHBORS, KernelTable
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attributes
 from pyvrrp.kernel.sysctl import conntrack_size
 from pyvrrp.kernel.timer import monotonic
@@ -54,9 +55,12 @@ def _describe_neighbors(version: int) -> dict[int, bytes]:
     return attributes(bodies[0], _REQUEST.size) if bodies else {}
 
 
+_descriptions: Final = network_lock.Readings(_describe_neighbors)
+
+
 def read_neighbors(version: int) -> KernelTable | None:
-    """None if it cannot be read."""
-    if not (found := _describe_neighbors(version)):
+    """None if it cannot be read. While the kernel's network lock is busy, this is the last reading."""
+    if not (found := _descriptions.read(version)):
         return None
     (entries,), (limit,) = _ENTRIES.unpack_from(found[_CONFIG]), _NUMBER.unpack(found[_THRESH3])
     if _FORCED_RUNS.unpack_from(found[_STATS]) == (0,):
@@ -78,7 +82,7 @@ def count_conntrack_drops() -> int | None:
 
 def _count_overflows(version: int) -> int | None:
     """How many entries a neighbor table has refused. None if it cannot be read."""
-    found = _describe_neighbors(version)
+    found = _descriptions.read(version)
     return _OVERFLOWS.unpack_from(found[_STATS])[0] if found else None
 
 

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.lvs.messages import AnnounceAddresses, AnnouncementsApplied
 from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.expiring_addresses import ExpiringAddresses, Renewal
 from pyvrrp.kernel.netns import visit
 from pyvrrp.kernel.routes.routing import LinuxRouting
@@ -246,8 +247,17 @@ class Announcer:
         self._timer = None
         if not self._wanted:
             return
-        self._timer = asyncio.get_running_loop().call_later(_RENEW_SECONDS, self._renew)
-        renewal = _result(self._addresses.renew, self._wanted)
+        self._await_renewal(self._wanted, network_lock.Request(partial(_result, self._addresses.renew, self._wanted)))
+
+    def _await_renewal(self, wanted: tuple[AnnouncedAddress, ...], request: network_lock.Request[Renewal]) -> None:
+        loop = asyncio.get_running_loop()
+        if not request.wait():
+            self._timer = loop.call_later(network_lock.RETRY_SECONDS, self._await_renewal, wanted, request)
+            return
+        self._timer = loop.call_later(_RENEW_SECONDS, self._renew)
+        renewal = request.result()
+        if wanted is not self._wanted:  # `apply` has newer results
+            return
         for address in renewal.added:
             if address in self._present:
                 text = f"another program removed {address}; added it again"

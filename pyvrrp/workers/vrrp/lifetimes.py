@@ -1,7 +1,6 @@
 """Renews the VIPs of instances with `vip_lifetime`. All other addresses are permanent.
 
-A renewal can block for 50 ms while containers start and stop. Advertisements must not wait for it, so addresses are
-renewed in small batches, and if possible long before the next deadline.
+A renewal needs the kernel's network lock, so it runs in the thread of `network_lock`. Advertisements never wait for it.
 """
 
 from __future__ import annotations
@@ -9,12 +8,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.own_addresses import DeviceAddress
 from pyvrrp.core.vrrp.resources import addresses_of
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.addresses import LinuxAddresses
 from pyvrrp.kernel.devices.rtnetlink import FOREVER
 from pyvrrp.kernel.timer import monotonic
@@ -26,12 +27,9 @@ from pyvrrp.time_units import HANDOVER_LIMIT, MILLISECOND, SECOND, Micros, secon
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.machine import Machine
 
-_BATCH: Final = 16
-"""Addresses that are renewed together. The kernel needs 5 ms for them if the device has a thousand IPv6 addresses."""
-_BLOCKING_TIME: Final = 50 * MILLISECOND
-"""How long a renewal can block."""
-_MAX_DELAY: Final = 250 * MILLISECOND
-"""How long a round of renewals may wait for a gap between deadlines."""
+_BATCH: Final = 32
+"""Addresses that are renewed together. A change of state waits for them: 10 ms if the device has a thousand IPv6
+addresses."""
 _EARLY_EXPIRY: Final = 100 * MILLISECOND
 """The kernel can remove an address 20 ms early, and a renewal must not arrive after that."""
 
@@ -43,14 +41,11 @@ class Lifetimes:
         self,
         addresses: LinuxAddresses,
         machines: Callable[[], Iterable[Machine]],
-        time_left: Callable[[], Micros],
         before_renewal: Callable[[], None],
     ) -> None:
-        """`time_left` returns the time until the next deadline. `before_renewal` must handle expired and removed
-        addresses, because a renewal adds a missing address again."""
+        """`before_renewal` must handle expired and removed addresses, because a renewal adds a missing one again."""
         self._addresses = addresses
         self._machines = machines
-        self._time_left = time_left
         self._before_renewal = before_renewal
         self._virtual: list[VirtualAddress] = []
         self._lifetimes: dict[DeviceAddress, int] = {}
@@ -58,7 +53,7 @@ class Lifetimes:
         self._shortest: Micros = 0
         self._interval: Micros = 0
         self._renewed_at: Micros = 0
-        """When the last complete round of renewals began."""
+        """When the last complete round of renewals began, or when a renewal last waited for the network lock."""
         self._timer: asyncio.TimerHandle | None = None
 
     def configure(self, config: Config) -> None:
@@ -153,18 +148,39 @@ class Lifetimes:
         self._renew_batch(monotonic(), due)
 
     def _renew_batch(self, began: Micros, due: list[tuple[Machine, VirtualAddress]]) -> None:
-        left = self._time_left()
-        if due and (left <= 0 or (left < _BLOCKING_TIME and monotonic() < began + _MAX_DELAY)):
-            self._schedule(max(left, 0) + MILLISECOND, lambda: self._renew_batch(began, due))
-            return
         self._before_renewal()
         batch = {vip: self._lifetime(vip) for machine, vip in due[-_BATCH:] if vip in machine.present_resources}
         del due[-_BATCH:]
-        with suppress(KernelError):  # the next round retries
-            if not self.expired():  # during a handover, the instance stays MASTER although they have expired
-                self._addresses.renew(batch)
-                if due:
-                    self._schedule(0, lambda: self._renew_batch(began, due))
-                    return
-                self._renewed_at = began
+        if self.expired():  # during a handover, the instance stays MASTER although they have expired
+            self._end_round(began)
+        elif batch:
+            self._await_batch(network_lock.Request(partial(self._addresses.renew, batch)), began, due)
+        else:
+            self._continue_round(began, due)
+
+    def _await_batch(
+        self, request: network_lock.Request[None], began: Micros, due: list[tuple[Machine, VirtualAddress]]
+    ) -> None:
+        if not request.wait():
+            # The kernel needs the same lock to remove an address. This worker advertises, so nobody takes over.
+            if not self.expired():
+                self._renewed_at = monotonic()
+            again = partial(self._await_batch, request, began, due)
+            self._timer = asyncio.get_running_loop().call_later(network_lock.RETRY_SECONDS, again)
+            return
+        try:
+            request.result()
+        except KernelError:  # the next round retries
+            self._end_round(began)
+        else:
+            self._continue_round(began, due)
+
+    def _continue_round(self, began: Micros, due: list[tuple[Machine, VirtualAddress]]) -> None:
+        if due:
+            self._schedule(0, partial(self._renew_batch, began, due))
+        else:
+            self._renewed_at = max(began, self._renewed_at)
+            self._end_round(began)
+
+    def _end_round(self, began: Micros) -> None:
         self._schedule(max(0, began + self._interval - monotonic()), self._begin_round)

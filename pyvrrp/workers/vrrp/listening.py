@@ -17,6 +17,7 @@ from pyvrrp.core.vrrp.advertiser import largest_packet
 from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.kernel.process.system import raise_open_files
 from pyvrrp.kernel.sysctl import conntrack_size
@@ -394,12 +395,13 @@ class TablePoll:
             self._bypass.close()
 
     def _read_neighbors(self, now: Micros) -> None:
-        self._neighbors_at = now + _NEIGHBOR_POLL
         with suppress(OSError):  # see `_load`
             from pyvrrp.kernel.netfilter.tables import read_neighbors
 
             if any(table is not None and table.is_nearly_full for table in map(read_neighbors, self._peer_versions)):
                 self._load()
+        if not network_lock.is_busy():  # otherwise the next poll gets the late answer
+            self._neighbors_at = now + _NEIGHBOR_POLL
 
     def _read(self, now: Micros) -> None:
         entries, limit = conntrack_size()

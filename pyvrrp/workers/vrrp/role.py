@@ -39,6 +39,7 @@ from pyvrrp.core.vrrp.resources import STATIC
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.core.vrrp.timing import earliest
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.addresses import LinuxAddresses
 from pyvrrp.kernel.devices.links import LinuxLinks
 from pyvrrp.kernel.sockets.packets import LinuxPackets
@@ -121,7 +122,7 @@ class VrrpRole(Role[VrrpSnapshot]):
         self._reports = Reports(worker, self._is_deadline_due)
         self._addresses = addresses
         self._stalls = StallReports(worker)
-        self._lifetimes = Lifetimes(addresses, lambda: self._router.machines, self._time_left, self._before_renewal)
+        self._lifetimes = Lifetimes(addresses, lambda: self._router.machines, self._before_renewal)
         self._performer = Performer(
             worker,
             addresses,
@@ -157,6 +158,8 @@ class VrrpRole(Role[VrrpSnapshot]):
         config = self._devices.make(config)
         self._devices.reported.update(self._links.dump())
         self._router = Router(config)
+        if self._tables is not None:
+            network_lock.limit_waits(self._time_left)
         masters = frozenset[str]()
         if previous is not None:
             masters = self._router.adopt(previous, still_runs=handed_over)
@@ -304,6 +307,7 @@ class VrrpRole(Role[VrrpSnapshot]):
         else:
             self._handle_and_arm(StopRequested(monotonic()))
         if self._tables is not None:
+            network_lock.limit_waits(None)
             self._tables.stop()
         self._timer.arm(None)
         self._lifetimes.stop()
@@ -563,7 +567,8 @@ class VrrpRole(Role[VrrpSnapshot]):
 
     def _time_left(self) -> Micros:
         """The least time until the next deadline. It is negative if this process is late."""
-        return MINUTE if self._timer_set_to is None else self._timer_set_to - monotonic()
+        due = self._router.not_before if self._postponed is None else self._timer_set_to
+        return MINUTE if due is None else due - monotonic()
 
     def _is_deadline_due(self) -> bool:
         """Whether a deadline has come during less urgent work."""

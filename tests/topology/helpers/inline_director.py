@@ -73,7 +73,7 @@ class InlineDirector:
             is_deadline_due=lambda: False, gave_up=ignore, note_resumed=ignore, put=self._log
         )
         worker: Any = FakeWorker()
-        lifetimes = Lifetimes(addresses, ignore, ignore, ignore)
+        lifetimes = Lifetimes(addresses, ignore, ignore)
         self.performer = Performer(
             worker, addresses, lifetimes, packets, {}, reports, ignore, ignore, self.do, addresses.removal, self._wanted
         )

@@ -18,6 +18,7 @@ from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netfilter import tables
 from pyvrrp.kernel.sockets.packets import LinuxPackets
+from pyvrrp.kernel.sockets.raw_sockets import Datagram
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address
 from pyvrrp.time_units import MINUTE
@@ -57,19 +58,24 @@ class BypassDirector:
         if version == 6:
             self.host.run_ip(f"address add {self.address}/64 dev eth0 nodad")
         vip = vip or (VIP if version == 4 else "fe80::100")
-        text = instance(vips=(vip,), more=f"unicast_peer {{\n{peer}\n}}" if unicast else "")
-        instances = load(source(text)).config.vrrp_instances
-        self._advertiser = Advertiser(instances[0])
-        self._advertiser.configure(instances[0], self.address, (ip_address(vip),), None)
+        self._vip, self._peers = vip, f"unicast_peer {{\n{peer}\n}}" if unicast else ""
         self._protocol = protocol
         self.priorities: list[int] = []
         self.hop_limits: set[int] = set()
         facts = InterfaceFacts(self.host.index("eth0"), True, b"", (self.address,))
-        group: Address = type(peer)(0) if unicast else instances[0].mcast_dst_ip
+        self._group: Address = type(peer)(0) if unicast else ip_address("224.0.0.18" if version == 4 else "ff02::12")
         with inside(self.host.namespace):
             self.packets = LinuxPackets()
-            self.packets.open("eth0", facts.index, group, [51], protocol)
-            self._tables = listening.TablePoll(self.packets, {"eth0": facts}, tuple, lambda logs: None)
+        self._tables = listening.TablePoll(self.packets, {"eth0": facts}, tuple, lambda logs: None)
+        self.configure(51)
+
+    def configure(self, vrid: int) -> None:
+        """Start the instance, or replace it as a reload does."""
+        instances = load(source(instance(vrid=vrid, vips=(self._vip,), more=self._peers))).config.vrrp_instances
+        self._advertiser = Advertiser(instances[0])
+        self._advertiser.configure(instances[0], self.address, (ip_address(self._vip),), None)
+        with inside(self.host.namespace):
+            self.packets.open("eth0", self.host.index("eth0"), self._group, [vrid], self._protocol)
             self._tables.configure(instances)
 
     def send(self, priority: int) -> None:
@@ -162,6 +168,36 @@ def test_advertisements_pass_full_tables_once(site: BypassSite, version: int, pr
     until(lambda: 13 in receiver.read(), "the last one arrives")
     assert [priority for priority in receiver.priorities if priority >= 10] == [10, 10, 11, 12, 12, 13]
     assert receiver.hop_limits == {64 if version == 6 and unicast else 255}
+
+
+@pytest.mark.parametrize("version", [4, 6])
+def test_an_advertisement_counts_once_if_its_datagram_follows_its_frame(site: BypassSite, version: int) -> None:
+    """The packet socket gets it first. If conntrack drops other packets at that moment, it looks lost."""
+    sender, receiver = site.pair(version)
+    site.fill()
+    sender.send(20)
+    bypassed: list[Datagram] = []
+    with inside(receiver.host.namespace):
+        until(lambda: (receiver.packets._bypass.complete(bypassed), bypassed)[1], "the frame is accepted")
+    site.deliver(21)
+    assert len(bypassed) + receiver.priorities.count(20) == 1
+
+
+@pytest.mark.parametrize("is_full", [False, True], ids=["before the peak", "at the peak"])
+@pytest.mark.parametrize(("version", "unicast"), [(4, False), (6, True)])
+def test_the_instance_of_a_reload_passes_full_tables(
+    site: BypassSite, version: int, unicast: bool, is_full: bool
+) -> None:
+    directors = site.pair(version, unicast=unicast)
+    site.conntrack.entries = LIMIT * 3 // 4
+    until(lambda: all((one.read(), one.packets._bypass)[1] for one in directors), "the bypass is ready")
+    if is_full:
+        site.fill(*directors)
+    for director in directors:
+        director.configure(52)
+    if not is_full:
+        site.fill(*directors)
+    site.deliver(2)
 
 
 def test_nothing_changes_while_the_tables_have_room(site: BypassSite) -> None:

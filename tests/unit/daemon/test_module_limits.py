@@ -24,7 +24,7 @@ WORKER = "from pyvrrp.workers.worker import load; load('{}')"
 LIMITS = {
     "supervisor": (SUPERVISOR, 195, 166),
     "vrrp": (WORKER.format("vrrp"), 124, 152),
-    "checkers": (WORKER.format("checkers"), 108, 154),
+    "checkers": (WORKER.format("checkers"), 109, 154),
     "bfd": (WORKER.format("bfd"), 69, 153),
     "starter": ("import pyvrrp.kernel.user_scripts.starter", 7, 36),
     "connections": ("import pyvrrp.extensions.keep_connections.program", 123, 159),

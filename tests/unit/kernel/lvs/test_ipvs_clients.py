@@ -8,6 +8,7 @@ import pytest
 
 from pyvrrp.kernel.lvs import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.time_units import MINUTE
 from tests.unit.kernel.helpers.connection_table import fake_connections
 
 CLIENT, DIRECTOR = 99, 1
@@ -76,5 +77,6 @@ def test_served_ports(
     assert found == [f"{protocol} 192.0.2.10:53"] * is_served
 
 
-def test_the_own_addresses_come_from_the_kernel() -> None:
+def test_the_own_addresses_come_from_the_kernel(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ipvs_clients.network_lock, "LONGEST_WAIT", MINUTE)  # for a busy machine
     assert ip_address("127.0.0.1") in set(ipvs_clients._own_addresses())

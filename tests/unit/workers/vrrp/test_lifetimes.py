@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
+from pyvrrp.kernel import network_lock
 from pyvrrp.kernel.devices.rtnetlink import FOREVER
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -39,7 +41,7 @@ SECOND_ONE = replace(FAST, name="W", virtual_router_id=52)
 )
 def test_a_shared_address_gets_the_longest_lifetime(config: Config, expected: int) -> None:
     kernel = FakeKernel({})
-    subject = Lifetimes(kernel.addresses, list, int, lambda: None)
+    subject = Lifetimes(kernel.addresses, list, lambda: None)
     subject.configure(config)
     subject.add([VIP])
     kernel.close()
@@ -80,27 +82,14 @@ class Renewals:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, vips: tuple[VirtualAddress, ...] = (VIP,)) -> None:
         self.now = 0
-        self.time_left = SECOND
-        """Until the next advertisement."""
-        self.attempts = 0
         config = replace(EXPIRING, virtual_ipaddress=vips)
         monkeypatch.setattr(lifetimes, "monotonic", lambda: self.now)
         monkeypatch.setattr(type(EXPIRING), "renewal_interval", MILLISECOND)
         self.kernel, self.before_renewal = Mock(), Mock()
         self.master = Mock(config=config, state=State.MASTER, present_resources=vips, instance=Mock(since=0))
-        self.lifetimes = Lifetimes(self.kernel, lambda: [self.master], self._ask_time_left, self.before_renewal)
+        self.lifetimes = Lifetimes(self.kernel, lambda: [self.master], self.before_renewal)
         self.lifetimes.configure(Config(vrrp_instances=(config,)))
         self.lifetimes.start()
-
-    def _ask_time_left(self) -> int:
-        self.attempts += 1
-        return self.time_left
-
-    async def postponed(self) -> set[VirtualAddress]:
-        """Wait for some more attempts. Returns the addresses that were renewed so far."""
-        enough = self.attempts + 3
-        await eventually(lambda: self.attempts >= enough)
-        return self.addresses
 
     @property
     def addresses(self) -> set[VirtualAddress]:
@@ -110,32 +99,38 @@ class Renewals:
         """Wait for the first renewal, and stop. Returns the renewed addresses."""
         await eventually(lambda: self.before_renewal.called)
         self.lifetimes.stop()
+        network_lock.finish_requests()
         return self.addresses
 
 
-async def test_renewals_pause_while_an_advertisement_is_due_soon(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_round_renews_all_addresses(monkeypatch: pytest.MonkeyPatch) -> None:
     many = tuple(vip(f"10.0.0.{number}/32") for number in range(1, 101))
     renewals = Renewals(monkeypatch, many)
-    renewals.time_left = MILLISECOND
-    assert await renewals.postponed() == set()
-
-    renewals.time_left = SECOND
-    renewals.kernel.renew.side_effect = lambda batch: setattr(renewals, "time_left", MILLISECOND)  # it has blocked
-    assert set() < await renewals.postponed() < set(many)
-
-    renewals.time_left, renewals.kernel.renew.side_effect = SECOND, None
     await eventually(lambda: renewals.addresses == set(many))
     renewals.lifetimes.stop()
 
 
-async def test_addresses_are_renewed_although_advertisements_leave_no_gap(monkeypatch: pytest.MonkeyPatch) -> None:
-    renewals = Renewals(monkeypatch)
-    renewals.time_left = 0
-    await renewals.postponed()
-    renewals.now = SECOND
-    assert await renewals.postponed() == set(), "an advertisement that is due comes first"
-    renewals.time_left = MILLISECOND
-    assert await renewals.renewed() == {VIP}
+@pytest.mark.parametrize(("step", "expired"), [(40 * SECOND, []), (60 * SECOND, ["V"])], ids=["runs", "stalls"])
+async def test_a_master_stays_while_its_renewal_waits_for_the_network_lock(
+    monkeypatch: pytest.MonkeyPatch, step: int, expired: list[str]
+) -> None:
+    """The event loop runs meanwhile. If it does not, another director may have taken over."""
+    monkeypatch.setattr(network_lock, "LONGEST_WAIT", MILLISECOND)
+    renewals, is_free = Renewals(monkeypatch), threading.Event()
+    renewals.kernel.renew.side_effect = lambda batch: is_free.wait(30)
+    try:
+        await eventually(lambda: renewals.kernel.renew.called)
+        for _ in range(3):
+            renewals.now += step
+            timer = renewals.lifetimes._timer
+            await eventually(lambda before=timer: renewals.lifetimes._timer is not before)
+            assert list(renewals.lifetimes.expired()) == expired
+        assert renewals.kernel.renew.call_count == 1
+    finally:
+        is_free.set()
+    await eventually(lambda: renewals.before_renewal.call_count > 1)
+    assert list(renewals.lifetimes.expired()) == expired
+    await renewals.renewed()
 
 
 async def test_the_lifetime_of_a_new_master_begins_at_its_takeover(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -36,7 +36,7 @@ def make_performer(answer: Sequence[KernelError] = (), handle_event=lambda _: No
     worker: Any = FakeWorker()
     ignore: Any = lambda *_: None  # noqa: E731
     performer = Performer(
-        worker, kernel, Lifetimes(kernel, ignore, ignore, ignore), kernel, {}, reports, ignore, ignore, handle_event
+        worker, kernel, Lifetimes(kernel, ignore, ignore), kernel, {}, reports, ignore, ignore, handle_event
     )
 
     def perform(*actions: Action) -> None:
