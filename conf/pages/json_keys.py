@@ -10,7 +10,9 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.failover_report import Report
 from pyvrrp.observe.json_times import SUFFIX, dataclass_in, is_instant
+from pyvrrp.observe.outages import Outage
 from pyvrrp.observe.status import Status
+from pyvrrp.observe.timeline import Ownership
 from pyvrrp.reload_plan.plan import ReloadReport
 from pyvrrp.tools.field_docs import docstrings
 
@@ -29,6 +31,16 @@ RELOAD = """\
 `pyvrrp restart --plan` prints the same keys, and `program`: the program that would take over, or null if it cannot.
 """
 FAILOVER_TEST = "# pyvrrp failover --test\n"
+TIMELINE = """
+# pyvrrp events --timeline
+
+One object for each period in which the same directors had the addresses of an instance. It has `instance`, `addresses`,
+`outages` and these keys. `begin_time` and `end_time` are `begin` and `end` in ISO 8601 (UTC).
+"""
+OUTAGES = """
+`outages` lists the [outages of pools](outages.md) that began in this period. A director without VRRP prints one
+object for them, whose `instance` is null. Each outage has `begin_time`, `end_time` and these keys:
+"""
 EVENTS = """\
 # pyvrrp events
 
@@ -42,7 +54,8 @@ def document() -> str:
     show = [INTRODUCTION, *sections(Status)]
     reload = [RELOAD, *sections(ReloadReport)]
     failover_test = [FAILOVER_TEST, *sections(Report)]
-    return "\n".join([*show, *reload, *failover_test, EVENTS, table(Event, without="is_public"), kinds()])
+    timeline = [TIMELINE, table(Ownership), OUTAGES, table(Outage)]
+    return "\n".join([*show, *reload, *failover_test, EVENTS, table(Event, without="is_public"), kinds(), *timeline])
 
 
 def sections(top: Any) -> list[str]:

@@ -21,6 +21,9 @@ PASSED: Final = Passed()
 class CheckFailed(Exception):  # noqa: N818 - a result, not an error
     """The server failed the check. The text has the reason."""
 
+    stderr = ""
+    """The last error line of a script. It is not in the text, which reaches the status page and other directors."""
+
 
 class Refused(CheckFailed):
     """The server has refused the TCP connection."""

@@ -19,7 +19,7 @@
 | the names of an instance's counters there, in metrics and in SNMP | `counter_names` |
 | **History** | |
 | reading stored events; the last state changes of other directors | `events`, `known_directors` |
-| who had which VIPs when; drawing that in the terminal | `timeline`, `view_timeline` |
+| who had which VIPs when; outages of pools; drawing both in the terminal | `timeline`, `outages`, `view_timeline` |
 | **Failovers** | |
 | networks that all directors have lost; scripts that only choose a director | `lost_networks`, `role_scripts` |
 | the sentences about a gateway that does not forward | `summary_forwarding` |

@@ -69,6 +69,7 @@ class Event:
 _PLAIN_KINDS: Final = frozenset(
     {Kind.STATE, Kind.PRIORITY, Kind.TRACKER, Kind.PAUSE, Kind.REFUSED, Kind.ADDRESSES, Kind.TWO_MASTERS, Kind.REPAIR}
     | {Kind.KERNEL, Kind.QUORUM, Kind.ANNOUNCEMENT, Kind.BFD, Kind.CONNECTIONS, Kind.SCRIPT, Kind.TEST, Kind.DAEMON}
+    | {Kind.POOL}
 )
 """Their texts and own causes never quote the arguments or the output of a script, a URL, or the configuration."""
 _KINDS_WITH_PLAIN_TEXT: Final = _PLAIN_KINDS | {Kind.SERVER, Kind.COMMAND, Kind.WORKER}
@@ -90,6 +91,11 @@ def public_event(event: Event) -> Event:
     if event.is_public:
         return event
     return replace(event, text=event.text if _has_plain_text(event) else "see pyvrrp events", causes=())
+
+
+def is_start(event: Event) -> bool:
+    """Whether an event of the kind DAEMON is its start, also in the files of earlier releases."""
+    return " started with " in event.text
 
 
 def chain_of_causes(why: str, earlier: Event | None) -> tuple[str, ...]:

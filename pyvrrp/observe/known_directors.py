@@ -7,9 +7,13 @@ them, each with the difference of the clocks when it arrived.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+import re
+import sys
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from typing import Final
+from operator import attrgetter
+from typing import Final, TypeVar
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.data_classes import frozen
@@ -19,14 +23,19 @@ from pyvrrp.observe.events import Event, last_lines, read_event
 from pyvrrp.terminal import printable
 from pyvrrp.time_units import Micros
 
+T = TypeVar("T")
+
 FILE: Final = "other-directors.json"
 FORMAT: Final = 1
 MOST_EVENTS: Final = 1600
-"""Number of events that a director sends to the others, and that these keep."""
+"""Number of events that a director sends to the others. These keep as many about pools, and as many others."""
 _MAX_LINE_LENGTH: Final = 4000
 """Maximum length of their lines."""
-CHANGES: Final = tuple(b'"kind":"%s"' % kind.encode() for kind in (Kind.STATE, Kind.DAEMON))
-"""In the lines of the events that say who had which address."""
+_POOL: Final = f'"kind":"{Kind.POOL}"'
+_SHARED: Final = re.compile(f'"kind":"(?:{Kind.STATE}|{Kind.DAEMON}|{Kind.POOL})"'.encode())
+"""In the lines of the events that say who had which address, and which pools had an outage."""
+_OWN: Final = re.compile(_SHARED.pattern + f'|"kind":"{Kind.WORKER}","subject":"checkers"'.encode())
+"""A crash stays on this machine, because its cause can quote anything."""
 
 
 @frozen(kw_only=True)
@@ -72,7 +81,7 @@ class KnownDirector:
         """Return a copy with these events. Those that are known already have the time of their first arrival."""
         usable = [line for line in lines if len(line) <= _MAX_LINE_LENGTH]
         new = [HeardEvent(line=line, clock_ahead=clock_ahead) for line in usable]
-        return replace(self, events=merge_events(self.events, new)[-MOST_EVENTS:])
+        return replace(self, events=_last_of_each(merge_events(self.events, new), attrgetter("line")))
 
 
 def merge_events(known: Iterable[HeardEvent], new: Iterable[HeardEvent]) -> tuple[HeardEvent, ...]:
@@ -113,6 +122,24 @@ def saved_at(directory: str) -> Micros:
 
 
 def own_changes(directory: str) -> list[str]:
-    """The last changes of state of this director, as they are stored. Raises ControlError."""
-    lines = last_lines(directory, MOST_EVENTS, lambda line: any(kind in line for kind in CHANGES))
+    """The last changes of this director for the others, as they are stored. Raises ControlError."""
+    lines = last_lines(directory, MOST_EVENTS, lambda line: _SHARED.search(line) is not None)
     return [line.decode(errors="replace") for line in lines]
+
+
+def own_history(directory: str) -> list[Event]:
+    """The events of this director for its timeline. Raises ControlError."""
+    lines = last_lines(directory, sys.maxsize, lambda line: _OWN.search(line) is not None)
+    return list(filter(None, map(read_event, _last_of_each([line.decode(errors="replace") for line in lines], str))))
+
+
+def _last_of_each(events: Sequence[T], line_of: Callable[[T], str]) -> tuple[T, ...]:
+    """The last events about pools, and the last others. So flapping pools displace no change of state."""
+    counts: Counter[bool] = Counter()
+    kept = []
+    for event in reversed(events):
+        is_about_pool = _POOL in line_of(event)
+        counts[is_about_pool] += 1
+        if counts[is_about_pool] <= MOST_EVENTS:
+            kept.append(event)
+    return tuple(reversed(kept))

@@ -1,4 +1,7 @@
-"""Who had which virtual addresses when: the timeline of a director and of those that it knows, from stored events."""
+"""Who had which virtual addresses when: the timeline of a director and of those that it knows, from stored events.
+
+`outages` adds the times in which a pool of the master served nobody.
+"""
 
 from __future__ import annotations
 
@@ -14,9 +17,10 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, sentence_of
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.net import is_address
-from pyvrrp.observe.events import Event, describe_as_cause, public_event, read_event
-from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_changes, read_known_directors, saved_at
+from pyvrrp.observe.events import Event, describe_as_cause, public_event
+from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_history, read_known_directors, saved_at
 from pyvrrp.observe.others import own_addresses
+from pyvrrp.observe.outages import Mastership, Outage, find_outages
 from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 HERE: Final = "this machine"
@@ -59,6 +63,7 @@ class Ownership:
     begin: Micros
     """Since 1970."""
     end: Micros
+    """The present time, if the period has not ended."""
     owners: tuple[str, ...]
     """The directors: none, one, or several at once."""
     causes: tuple[str, ...] = ()
@@ -92,6 +97,8 @@ class Timeline:
     begin: Micros
     end: Micros
     histories: tuple[AddressHistory, ...] = ()
+    outages: tuple[Outage, ...] = ()
+    """Oldest first."""
 
 
 def read_timeline(
@@ -103,8 +110,8 @@ def read_timeline(
     `live`: what the running daemon has received. The file can lack the latest events, unless a stop has saved them.
     `public`: with only the causes that the status page may show.
     """
-    found = {HERE: list(filter(None, map(read_event, own_changes(directory))))}
-    last = found[HERE][-1:]
+    found = {HERE: own_history(directory)}
+    last = [event for event in found[HERE] if event.kind in (Kind.STATE, Kind.DAEMON)][-1:]
     ended = last[0].at if last and last[0].state == OFF else end  # this daemon has received nothing since then
     lost: dict[str, Micros] = {}
     heard: dict[str, Micros] = {}
@@ -122,7 +129,8 @@ def read_timeline(
     if public:
         found = {director: list(map(public_event, history)) for director, history in found.items()}
     if begin is None:
-        times = [event.at for history in found.values() for event in history if event.kind == Kind.STATE] or [end]
+        changes = (event for history in found.values() for event in history if event.kind in (Kind.STATE, Kind.POOL))
+        times = [event.at for event in changes] or [end]
         begin = max(min(end - _DAY, max(times) - _DAY // 24), min(times) - SECOND)
     return make_timeline(found, begin, end, lost, heard)
 
@@ -153,7 +161,11 @@ def with_present_names(timeline: Timeline, instances: Iterable[InstanceSnapshot]
         )
         found = replace(history, instance=name, addresses=present[name] or history.addresses) if name else history
         histories.append(found)
-    return replace(timeline, histories=tuple(histories))
+    names: dict[str | None, str] = {
+        old.instance: new.instance for old, new in zip(timeline.histories, histories, strict=True)
+    }
+    outages = (replace(outage, instance=names.get(outage.instance, outage.instance)) for outage in timeline.outages)
+    return replace(timeline, histories=tuple(histories), outages=tuple(outages))
 
 
 def make_timeline(
@@ -174,12 +186,19 @@ def make_timeline(
         for track in _tracks(name, history, min(end, lost.get(name, end)), heard.get(name, 0))
     ]
     histories = []
+    masterships: dict[tuple[str, str], list[Mastership]] = {}
     while tracks:
         same = [track for track in tracks if track is tracks[0] or _is_same(track, tracks[0])]
         tracks = [track for track in tracks if track not in same]
-        histories.append(_history(same, begin, end))
+        spans = _spans_by_director(same)
+        histories.append(_history(same, spans, begin, end))
+        for track in same:
+            as_master = (span for span in spans[track.director] if span.state == MASTER)
+            periods = [Mastership(same[0].instance, span.begin, span.end) for span in as_master]
+            masterships |= {(track.director, change.subject): periods for change in track.changes}  # all its names
     known = (history for history in histories if any(spans for _, spans in history.directors))
-    return Timeline(begin=begin, end=end, histories=tuple(known))
+    outages = find_outages(events, masterships, begin, end, lost)
+    return Timeline(begin=begin, end=end, histories=tuple(known), outages=outages)
 
 
 @mutable(eq=False)
@@ -235,11 +254,16 @@ def _is_same(track: _Track, other: _Track) -> bool:
     return track.instance == other.instance
 
 
-def _history(tracks: Sequence[_Track], begin: Micros, end: Micros) -> AddressHistory:
+def _spans_by_director(tracks: Sequence[_Track]) -> dict[str, list[StateSpan]]:
     _extend_master(tracks)
     changes = (event for track in tracks for event in track.changes)
     silences = sorted((at, event.at) for event in changes if (at := _silent_since(event)) is not None)
-    spans = {track.director: list(_spans(track, silences)) for track in tracks}
+    return {track.director: list(_spans(track, silences)) for track in tracks}
+
+
+def _history(
+    tracks: Sequence[_Track], spans: Mapping[str, Sequence[StateSpan]], begin: Micros, end: Micros
+) -> AddressHistory:
     vacancies = [vacancy for track in tracks for vacancy in _vacancies(track)]
     known_until = _all_known_until(tracks, spans, end)
     return AddressHistory(

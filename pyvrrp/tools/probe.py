@@ -47,6 +47,8 @@ class Answer:
     """`passed` or `failed`, or `not made` if this machine could not run the check."""
     milliseconds: float
     reason: str | None
+    stderr: str = ""
+    """The last error line of a script that failed."""
 
 
 def probe(path: str, server: str | None, *, json_output: bool, config_id: str | None) -> int:
@@ -76,6 +78,7 @@ def probe(path: str, server: str | None, *, json_output: bool, config_id: str | 
                 "result": answers[probe.question].result,
                 "milliseconds": round(answers[probe.question].milliseconds, 3),
                 "reason": answers[probe.question].reason,
+                "stderr": answers[probe.question].stderr,
             }
             for probe in probes
         ]
@@ -118,7 +121,7 @@ async def _run_checks(questions: set[Checker], config: Config) -> dict[Checker, 
     slots = asyncio.Semaphore(AT_A_TIME)
     starter = Starter()
     starter.attach()
-    spawn = partial(Programs(config.global_defs.scripts, starter).start, mortal=True)
+    spawn = partial(Programs(config.global_defs.scripts, starter).start, listen=True, mortal=True)
 
     async def run_one(question: Checker) -> Answer:
         async with slots:
@@ -128,7 +131,9 @@ async def _run_checks(questions: set[Checker], config: Config) -> dict[Checker, 
         if isinstance(outcome, Passed):
             reason = f"status {outcome.status}: weight {outcome.status - 2}" if outcome.status else None
             return Answer("passed", took, reason)
-        return Answer("failed" if isinstance(outcome, CheckFailed) else "not made", took, str(outcome))
+        if isinstance(outcome, CheckFailed):
+            return Answer("failed", took, str(outcome), outcome.stderr)
+        return Answer("not made", took, str(outcome))
 
     ordered = list(questions)
     with closing(starter):
@@ -145,5 +150,5 @@ def _lines(probes: list[Probe], answers: dict[Checker, Answer]) -> Iterator[str]
             virtual = probe.virtual
             yield f"{virtual}\n"
         answer = answers[probe.question]
-        reason = f"  {answer.reason}" if answer.reason else ""
+        reason = f"  {answer.reason}{answer.stderr and f': {answer.stderr}'}" if answer.reason else ""
         yield f"  {name:{width}}  {answer.result:8}  {answer.milliseconds:8.1f} ms{reason}".rstrip() + "\n"

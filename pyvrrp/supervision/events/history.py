@@ -9,6 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -25,6 +26,7 @@ from pyvrrp.observe.events import (
     Event,
     chain_of_causes,
     is_public,
+    is_start,
     last_lines,
     read_event,
 )
@@ -46,6 +48,8 @@ _MAX_CAUSE_AGE: Final[Micros] = MINUTE
 """Maximum age of an event that can be the cause of another one."""
 _ADDRESSES: Final = 4
 """Maximum number of VIPs that the events of an instance name."""
+_INSTANCES: Final = 8
+"""Maximum number of instances that the events of a pool name."""
 _FORMER: Final = 500
 """Number of earlier events that count toward the rate limit: the daemon itself may restart repeatedly."""
 
@@ -165,7 +169,7 @@ class History:
             self._errors.report(f"events wait in memory: {reason_of(error)}")
         for level, text in self._writer.lines:
             self._log(level, text)
-        if any(note.kind in (Kind.STATE, Kind.DAEMON) for _, note in self._given):
+        if any(note.kind in (Kind.STATE, Kind.DAEMON, Kind.POOL) for _, note in self._given):
             self.changed()
         self._call, self._given = None, []
         call.close()
@@ -180,8 +184,36 @@ class History:
             )
             for instance in config.vrrp_instances
         }
-        self._writer.save(self._notes, names, self._describe, ending=ending)
+        self._writer.save(_with_instances(self._notes, config), names, self._describe, ending=ending)
         return self._writer
+
+
+def _with_instances(notes: list[tuple[Micros, Note]], config: Config) -> list[tuple[Micros, Note]]:
+    """Add to each note about a pool the instances that have its addresses. Its outage counts while one is MASTER.
+
+    If no instance has them, as with a firewall mark, each one can bring clients.
+    """
+    pools = {note.names[0] for _, note in notes if note.kind is Kind.POOL}
+    if not pools:
+        return notes
+    from pyvrrp.config.tracked_pools import addresses_of
+
+    owners = {vip.address: instance.name for instance in config.vrrp_instances for vip in instance.addresses}
+    every = [group.members[0].name for group in config.failover_groups]
+    instances = {
+        name: tuple(dict.fromkeys(owners[vip] for vip in addresses_of(virtual) if vip in owners) or every)[:_INSTANCES]
+        for virtual in config.virtual_servers
+        if (name := str(virtual.key)) in pools
+    }
+    return [
+        (
+            at,
+            replace(note, names=(*note.names, *instances.get(note.names[0], every[:_INSTANCES])))
+            if note.kind is Kind.POOL
+            else note,
+        )
+        for at, note in notes
+    ]
 
 
 class EventWriter:
@@ -291,12 +323,8 @@ def _read_tests(directory: str) -> dict[str, FailoverTestSnapshot]:
 
 
 def describe_start(config_file: str) -> str:
-    """Return the text of a daemon's first event. `_is_start` recognizes it, also in the files of earlier releases."""
+    """Return the text of a daemon's first event. `is_start` recognizes it."""
     return f"pyvrrpd {__version__} started with {config_file}"
-
-
-def _is_start(event: Event) -> bool:
-    return " started with " in event.text
 
 
 def was_killed(events: Sequence[Event]) -> bool:
@@ -305,7 +333,7 @@ def was_killed(events: Sequence[Event]) -> bool:
         if event.state == State.STOP.name or event.text == "pyvrrp restart":
             return False
         if event.kind == Kind.DAEMON:
-            return _is_start(event)
+            return is_start(event)
     return len(events) >= _FORMER  # a stop would be among the last ones
 
 

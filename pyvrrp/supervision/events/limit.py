@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
+from pyvrrp.core.notes import Kind
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.observe.events import (
     Event,
@@ -79,8 +80,9 @@ class EventLimit:
 
     def _budgets_of(self, event: Event) -> tuple[_Budget, _Budget]:
         kind, state = event.kind, event.state
+        subject = event.names[0] if kind == Kind.POOL and event.names else event.subject  # TCP and UDP are two pools
         return (
-            self._budgets.setdefault((kind, state, event.subject or event.text), _Budget(PER_SUBJECT)),
+            self._budgets.setdefault((kind, state, subject or event.text), _Budget(PER_SUBJECT)),
             self._budgets.setdefault((kind, state), _Budget(PER_KIND)),
         )
 

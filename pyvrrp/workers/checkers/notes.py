@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from typing import Final
 
@@ -63,6 +64,18 @@ def notes_of(reports: Iterable[Action]) -> Iterator[Note]:
             case ReportIpvs(problem):
                 text = "IPVS is available" if problem is None else "no load balancing until IPVS is available"
                 yield Note(kind=Kind.KERNEL, subject="IPVS", text=text, why=problem or "")
+
+
+def describe_stderr(stderr: str, reports: Iterable[Action]) -> str | None:
+    """A log line with the error line of a MISC_CHECK, if the reports have a line about its failure.
+
+    It is no action of the balancer, because those reach events and recordings, and a script can print a password.
+    """
+    lines = (report.text for report in reports if isinstance(report, Log) and stderr)
+    subject = next(
+        (found[1] for line in lines if (found := re.match(r"(Misc check for .*?\] by \[.*?\]) failed", line))), None
+    )
+    return subject and f"{subject} wrote: {stderr}"
 
 
 def _plain(text: str) -> str:

@@ -74,7 +74,8 @@ from pyvrrp.observe.control import POOL_HEALTH
 from pyvrrp.runtime.role import Role
 from pyvrrp.time_units import MILLISECOND, SECOND, Micros, seconds
 from pyvrrp.workers.checkers.ipvs_record import IpvsRecord
-from pyvrrp.workers.checkers.notes import notes_of
+from pyvrrp.workers.checkers.notes import describe_stderr, notes_of
+from pyvrrp.workers.checkers.pool_notes import PoolNotes
 from pyvrrp.workers.checkers.server_probes import ServerProbes
 from pyvrrp.workers.checkers.status import ReadCounters, pieces, pool_health
 from pyvrrp.workers.checkers.unanswered_clients import Judge, UnansweredClients
@@ -121,6 +122,7 @@ class CheckersRole(Role[LvsSnapshot]):
         """The kernel reports when IPVS becomes available or unavailable."""
         self._record: IpvsRecord | None = None
         self._balancer = Balancer(int.from_bytes(os.urandom(8)) if seed is None else seed)
+        self._pool_notes = PoolNotes(self._balancer, worker.happened)
         self._files: TrackedFiles | None = None
         self._sessions: ReportReceiver | None = None
         self._runner = Runner(
@@ -175,6 +177,7 @@ class CheckersRole(Role[LvsSnapshot]):
         self._handle = self._worker.event_handler(self._balancer)
         numbers, marking = self._read_tracked_files(config), self._can_mark(config)
         self._process(Started(monotonic(), config, previous, numbers, marking, left))
+        self._pool_notes.configure(config, previous)
         self._keep_record()
         self._watch_addresses(config)
         self._watch_sync_device(config)
@@ -187,6 +190,7 @@ class CheckersRole(Role[LvsSnapshot]):
         before = self._balancer.summary()
         self._unanswered = UnansweredClients(self._uses_nat, self._probes.read)
         self._process(Reconfigured(monotonic(), config, self._read_tracked_files(config), self._can_mark(config)))
+        self._pool_notes.configure(config)
         self._keep_record()
         self._watch_addresses(config)
         self._watch_sync_device(config)
@@ -278,6 +282,7 @@ class CheckersRole(Role[LvsSnapshot]):
     def freeze(self) -> None:
         """Let another worker take over. The supervisor ends this one before the other one starts."""
         self._is_handing_over = True
+        self._pool_notes.flush()
         if self._announcer is not None:
             self._announcer.hand_over()
 
@@ -289,6 +294,7 @@ class CheckersRole(Role[LvsSnapshot]):
         if self._sync_device is not None:
             self._sync_device.follow({})
         alive = list(self._balancer.alive())
+        self._pool_notes.stop()
         self._process(StopRequested(monotonic(), release=not self._worker.options.dont_release_ipvs))
         if self._record is not None and not self._worker.options.dont_release_ipvs:
             self._record.keep((), timeouts=False, sync=False)
@@ -474,8 +480,12 @@ class CheckersRole(Role[LvsSnapshot]):
         reports, self._reports = self._reports, []
         for report in reports:
             self._report(report)
+        if reports and isinstance(first, CheckFinished) and (line := describe_stderr(first.stderr, reports)):
+            self._worker.log(Level.INFO, line)
         for note in notes_of(reports):
             self._worker.happened(note)
+        if reports:
+            self._pool_notes.follow(reports)
         if reports and self._silent_pools is not None:
             self._silent_pools.review_soon()
 
@@ -610,7 +620,11 @@ class CheckersRole(Role[LvsSnapshot]):
                     self._handle_event(CheckFinished(at, number, None, status))
                 case CheckFailed():
                     is_answer, port = isinstance(outcome, WrongAnswer), _PORT_STATES.get(type(outcome))
-                    self._handle_event(CheckFinished(at, number, str(outcome), wrong_answer=is_answer, port=port))
+                    self._handle_event(
+                        CheckFinished(
+                            at, number, str(outcome), stderr=outcome.stderr, wrong_answer=is_answer, port=port
+                        )
+                    )
                 case CannotCheck():
                     self._handle_event(CheckNotStarted(at, number, str(outcome)))
                 case _:

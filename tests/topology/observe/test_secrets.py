@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import socket
 import subprocess
 import threading
@@ -257,13 +258,18 @@ def test_secrets_stay_in_the_configuration(
     until(lambda: "HTTP status code 503 from the url" in get_page(host, "/"), "the page says why the server is down")
     for text in (found["show"], found["show VI_2"], daemon.log()):
         assert f"denied: {secret(1, ERROR_LINE)}" in text
-    assert f"MISC_CHECK {tmp_path}/check: exited with status 1" in found["show"]
+    error_line = f"denied: {secret(1, ERROR_LINE)}"
+    assert f"MISC_CHECK {tmp_path}/check: exited with status 1: {error_line}" in found["show"]
+    assert f"by [{tmp_path}/check] wrote: {error_line}" in daemon.log()
+    assert f"MISC_CHECK {tmp_path}/check: exited with status 1," in re.sub(r"<[^>]*>", "", get_page(host, "/"))
     for name, file in (("DATA", "state.data"), ("STATS", "statistics.data"), ("JSON", "state.json")):
         number = signal_number(name)
         assert number is not None
         os.kill(daemon.pid, number)
         until((output / file).exists, f"{file} is written")
-    changes = run_all(host, f"probe {daemon.conf}")
+    probed = run_all(host, f"probe {daemon.conf}", f"probe --json {daemon.conf}")
+    assert all(error_line in text for text in probed.values())
+    assert leaks(probed, URL_PATH, ERROR_LINE) == {}
 
     conf = daemon.conf
     conf.write_text(configuration(output, snmpd, 2) + f'vrrp_script open {{\nscript "true {secret(2, ARGUMENT)}"\n')
@@ -272,7 +278,7 @@ def test_secrets_stay_in_the_configuration(
     conf.write_text(configuration(output, snmpd, 2))
     for_root |= run_all(host, f"check {conf} --against {old_file}", f"check --sarif {conf}", f"config --origins {conf}")
     for_root |= run_all(host, f"doctor --listen 0 --json {conf}")
-    changes |= run_all(host, "reload --plan --json", "reload --json")
+    changes = run_all(host, "reload --plan --json", "reload --json")
     broken.unlink()
     lab.until_logged("d1", "HTTP status code success")
     lab.until_master("d1", "192.0.2.102")

@@ -2,6 +2,7 @@ from __future__ import annotations
 
 import json
 import time
+from dataclasses import replace
 from datetime import datetime, timedelta
 from pathlib import Path
 
@@ -12,6 +13,7 @@ from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.events import OWNER_FILE
 from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import DAEMON, EPOCH
+from tests.unit.observe.helpers.samples import change, pool_change
 
 NODE = {"at": EPOCH, "kind": "server", "subject": "192.0.2.7:80", "text": "DOWN", "names": ["192.0.2.10:80"]}
 WEB = {"at": EPOCH + 1, "kind": "state", "subject": "web", "text": "BACKUP to MASTER", "causes": ["one\x1b[2J", "two"]}
@@ -107,3 +109,65 @@ def test_an_age_or_a_time() -> None:
         parse_since("yesterday noon")
     with pytest.raises(ValueError, match="'soon' is neither an age nor a time; examples: 1h"):
         parse_since("soon")
+
+
+def store_outage(state_directory: Path, *, has_vrrp: bool = True) -> None:
+    outage = [pool_change(20, "DOWN"), pool_change(44, "UP")]
+    masters = [change(1, "MASTER", names=("192.0.2.10",)), change(1, "MASTER", name="mail", names=("192.0.2.11",))]
+    stored = [*masters, *outage] if has_vrrp else [replace(event, names=event.names[:1]) for event in outage]
+    lines = ['{"format":1}', *map(to_json_text, stored)]
+    (state_directory / "run-keepalived/events-1.jsonl").write_text("\n".join(lines) + "\n")
+
+
+@pytest.mark.parametrize(
+    ("name", "instances", "has_outage"),
+    [
+        (None, ["web", "mail"], True),
+        *(
+            (name, ["web"], True)
+            for name in ("web", "192.0.2.10", "192.0.2.10/24", "192.0.2.10:80", "[192.0.2.10]:tcp:80")
+        ),
+        ("192.0.2.10:443", ["web"], False),
+        ("mail", ["mail"], False),
+        ("192.0.2.99:80", [], False),
+    ],
+)
+def test_the_outages_of_one_name(
+    state_directory: Path,
+    capsys: pytest.CaptureFixture[str],
+    name: str | None,
+    instances: list[str],
+    *,
+    has_outage: bool,
+) -> None:
+    store_outage(state_directory)
+    assert events(name, timeline=True) == (0 if instances else 1)
+    assert ("TCP 192.0.2.10:80 served nobody for 24 s" in capsys.readouterr().out) is has_outage
+    events(name, timeline=True, json_output=True)
+    rows = list(map(json.loads, capsys.readouterr().out.splitlines()))
+    assert [row["instance"] for row in rows] == instances
+    assert sum(len(row["outages"]) for row in rows) == has_outage
+
+
+@pytest.mark.parametrize("has_vrrp", [True, False])
+def test_an_outage_as_json(state_directory: Path, capsys: pytest.CaptureFixture[str], *, has_vrrp: bool) -> None:
+    store_outage(state_directory, has_vrrp=has_vrrp)
+    assert events("192.0.2.10", timeline=True, json_output=True) == 0
+    row = json.loads(capsys.readouterr().out)
+    assert row["owners"] == ["this machine"]
+    (outage,) = row["outages"]
+    assert datetime.fromisoformat(outage.pop("end_time")) - datetime.fromisoformat(
+        outage.pop("begin_time")
+    ) == timedelta(seconds=24)
+    assert outage == {
+        "virtual_server": "[192.0.2.10]:tcp:80",
+        "address": "192.0.2.10:80",
+        "instance": "web" if has_vrrp else None,
+        "state": "DOWN",
+        "begin": EPOCH + 20 * SECOND,
+        "end": EPOCH + 44 * SECOND,
+        "directors": ["this machine"],
+        "causes": ["no real server is up"],
+        "times": 1,
+        "is_whole": True,
+    }

@@ -122,8 +122,8 @@ def _content(
     yield tag("header", tag("h1", name, **worst), *answers, tag("p", facts, class_="faint"))
     if status.other_directors is not None:
         yield pair.boxes(status, status.other_directors)
-        if timeline is not None and timeline.histories:
-            yield pair.time_line(with_present_names(timeline, status.instances))
+    if timeline is not None and (timeline.outages or (timeline.histories and status.other_directors is not None)):
+        yield pair.time_line(with_present_names(timeline, status.instances))
     if tiles:
         yield tag(
             "ul",

@@ -3,22 +3,29 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from pyvrrp.core.notes import PoolState
 from pyvrrp.exporters.web.page.html import Html, tag
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherDirector
+from pyvrrp.observe.outages import Outage
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.timeline import OFF, AddressHistory, Ownership, StateSpan, Timeline
-from pyvrrp.observe.view_timeline import describe
+from pyvrrp.observe.view_timeline import OUTAGES_TITLE, describe, describe_outage, outages_by_pool
 from pyvrrp.observe.view_vrrp import state_style
 from pyvrrp.observe.views import local_time
 from pyvrrp.time_units import Micros, format_age
 
 _MAX_HISTORIES: Final = 8
 _MAX_CHANGES: Final = 6
-"""Maximum number of changes below the timeline, newest first."""
+"""Maximum number of changes below the timeline, and of outages, newest first."""
+_BADGES: Final[Mapping[str, str]] = {
+    PoolState.DOWN: "outage",
+    PoolState.SORRY: "sorry server",
+    PoolState.FAIL_OPEN: "fail_open",
+}
 _WIDTH: Final = 1000
 """Units of a drawn line, which is as wide as the page allows."""
 _MIN_BAR_WIDTH: Final = 4
@@ -60,26 +67,28 @@ def _box(name: str, address: str, states: Sequence[str], note: str = "") -> Html
 
 
 def time_line(timeline: Timeline) -> Html:
-    """Who had the addresses, as bars, and the last changes with their causes."""
+    """Who had the addresses and which pools had an outage, as bars, and the last changes with their causes."""
     parts: list[Html] = []
     for history in timeline.histories[:_MAX_HISTORIES]:
         parts.append(tag("h3", history.title))
         parts += [_row(name, _states(spans, timeline)) for name, spans in history.directors]
         if wrong := list(_wrong_times(history, timeline)):
             parts.append(_row("nobody, or two", wrong))
+    if pools := outages_by_pool(timeline):
+        parts.append(tag("h3", OUTAGES_TITLE))
+        parts += [_row(title, _outage_bars(pools[title], timeline)) for title in list(pools)[:_MAX_HISTORIES]]
     times = (timeline.begin, (timeline.begin + timeline.end) // 2, timeline.end)
     axis = tag("div", *(tag("time", _minute(at)) for at in times), class_="axis")
-    changes = sorted(
-        (
-            (owned, history)
-            for history in timeline.histories
-            for owned in history.owners
-            if owned.begin > timeline.begin
-        ),
-        key=lambda found: -found[0].begin,
-    )
-    items = (_change(owned, history, timeline) for owned, history in changes[:_MAX_CHANGES])
-    return tag("section", tag("h2", "Who had the addresses"), *parts, axis, tag("ol", *items), class_="timeline events")
+    changes = [
+        (owned, history) for history in timeline.histories for owned in history.owners if owned.begin > timeline.begin
+    ]
+    changes.sort(key=lambda found: -found[0].begin)
+    items = [(owned.begin, _change(owned, history, timeline)) for owned, history in changes[:_MAX_CHANGES]]
+    outages = sorted(timeline.outages, key=lambda outage: -outage.end)
+    items += [(outage.begin, _outage(outage, timeline)) for outage in outages[:_MAX_CHANGES]]
+    newest_first = (item for _, item in sorted(items, key=lambda found: -found[0]))
+    title = "Who had the addresses" if timeline.histories else "Timeline"
+    return tag("section", tag("h2", title), *parts, axis, tag("ol", *newest_first), class_="timeline events")
 
 
 def _row(name: str, bars: Iterable[Html]) -> Html:
@@ -102,6 +111,24 @@ def _wrong_times(history: AddressHistory, timeline: Timeline) -> Iterator[Html]:
             yield _bar(owned.begin, owned.end, timeline, style, f"{local_time(owned.begin)}: {text}")
 
 
+def _outage_bars(outages: Iterable[Outage], timeline: Timeline) -> Iterator[Html]:
+    for outage in sorted(outages, key=lambda outage: outage.state == PoolState.DOWN):  # it is drawn over the others
+        text, style = describe_outage(outage, timeline)
+        yield _bar(outage.begin, outage.end, timeline, style, f"{local_time(outage.begin)}: {text}")
+
+
+def _outage(outage: Outage, timeline: Timeline) -> Html:
+    text, style = describe_outage(outage, timeline)
+    return _item(
+        outage.begin, tag("span", _BADGES[outage.state], class_=f"badge {style.name.lower()}"), text, outage.causes
+    )
+
+
+def _item(at: Micros, badge: Html, text: str, causes: Iterable[str]) -> Html:
+    reasons = (tag("div", f"because {cause}", class_="faint") for cause in causes)
+    return tag("li", tag("time", local_time(at).partition(".")[0]), badge, tag("div", text, *reasons))
+
+
 def _bar(begin: Micros, end: Micros, timeline: Timeline, style: Style, title: str) -> Html:
     length = max(1, timeline.end - timeline.begin)
     left, right = ((at - timeline.begin) * _WIDTH // length for at in (begin, end))
@@ -112,10 +139,9 @@ def _bar(begin: Micros, end: Micros, timeline: Timeline, style: Style, title: st
 
 def _change(owned: Ownership, history: AddressHistory, timeline: Timeline) -> Html:
     text, style = describe(owned, history.title, is_over=owned.end < timeline.end)
-    causes = (tag("div", f"because {cause}", class_="faint") for cause in owned.causes)
     number = {0: "nobody", 1: "one director"}.get(len(owned.owners), "two directors")
     badge = tag("span", number, class_=f"badge {'good' if style is not Style.BAD else 'bad'}")
-    return tag("li", tag("time", local_time(owned.begin).partition(".")[0]), badge, tag("div", text, *causes))
+    return _item(owned.begin, badge, text, owned.causes)
 
 
 def _minute(at: Micros) -> str:

@@ -100,7 +100,7 @@ def _chosen_by_kind(value: object) -> dict[str, object]:
     """The fields that are public only for some kinds of an object, or that another field can stand for."""
     match value:
         case CheckerSnapshot() if value.kind in _CHECKS_WITHOUT_URL:
-            return {"last_error": value.last_error}
+            return {"last_error": value.last_error, "stderr": ""}
         case CheckerSnapshot() if value.error_without_url is not None:
             return {"last_error": value.error_without_url}
         case DaemonSnapshot():

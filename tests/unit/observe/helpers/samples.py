@@ -86,6 +86,12 @@ def change(second: float, state: str, *causes: str, name: str = "web", names: tu
     return Event(at=at, kind="state", subject=name, text=f"to {state}", causes=causes, state=state, names=names)
 
 
+def pool_change(second: float, state: str) -> Event:
+    """An event of the pool of the instance web."""
+    event = change(second, state, "no real server is up", name="192.0.2.10:80", names=("[192.0.2.10]:tcp:80", "web"))
+    return replace(event, kind="pool", is_public=True)
+
+
 def with_faults(instance: InstanceSnapshot, *, faults: tuple[str, ...], **changes: Any) -> InstanceSnapshot:
     """The instance with these faults, and with the fields that a worker reports beside their texts."""
     parts = [(Cause(fault.partition(": ")[0]), fault.partition(": ")[2]) for fault in faults]

@@ -448,3 +448,27 @@ async def test_servers_depend_on_bfd_sessions(hosted: Hosted, backends: list[Bac
     near.close()
     far.close()
     await hosted.role.stop()
+
+
+@pytest.mark.slow
+async def test_a_failed_script_shows_its_error_line_and_begins_an_outage(hosted: Hosted, tmp_path: Path) -> None:
+    script, broken, place = tmp_path / "check", tmp_path / "broken", Endpoint(ip_address("127.0.0.1"), 80)
+    script.write_text(f"echo first >&2\necho NOT_SERVING >&2\ntest ! -e {broken}\n")
+    broken.touch()
+    check = MiscCheck(command=Command(("/bin/sh", str(script))), timing=TIMING, timeout=30 * SECOND)
+    hosted.role.start(config(RealServer(endpoint=place, checkers=(check,))), None)
+
+    def pool_states() -> list[str | None]:
+        return [note.state for note in hosted.history if note.kind == "pool"]
+
+    await hosted.until(lambda: pool_states() == ["DOWN"])
+    (checker,) = hosted.server_at(place).checkers
+    assert (checker.last_error, checker.stderr) == ("exited with status 1", "NOT_SERVING")
+    assert [text for text in hosted.texts if "NOT_SERVING" in text] == [
+        "Misc check for [[127.0.0.1]:tcp:80 VS [192.0.2.10]:tcp:80] by [/bin/sh] wrote: NOT_SERVING"
+    ]
+    assert "NOT_SERVING" not in repr(hosted.history)
+    broken.unlink()
+    await hosted.until(lambda: pool_states() == ["DOWN", "UP"])
+    assert hosted.server_at(place).checkers[0].stderr == ""
+    await hosted.role.stop()

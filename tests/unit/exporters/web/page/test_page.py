@@ -14,7 +14,7 @@ from pyvrrp.observe.events import Event
 from pyvrrp.observe.timeline import HERE, make_timeline
 from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import DEAD, EPOCH, EXAMPLE_STATUS, OTHER, PAIR, SERVER, WORST
-from tests.unit.observe.helpers.samples import change
+from tests.unit.observe.helpers.samples import change, pool_change
 
 EVENTS = (
     Event(
@@ -150,3 +150,17 @@ assert set(sys.modules) == before
 """
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("has_link", [True, False])
+def test_an_outage_of_a_pool_is_shown_also_without_keep_connections(*, has_link: bool) -> None:
+    status = replace(EXAMPLE_STATUS, other_directors=(OTHER,) if has_link else None)
+
+    def text(*events: Event) -> str:
+        timeline = make_timeline({HERE: [change(1, "MASTER"), *events]}, EPOCH, EPOCH + 100 * SECOND)
+        return status_page(status, (), 2, timeline).decode()
+
+    found = text(pool_change(20, "DOWN"), pool_change(44, "UP"))
+    assert "<div>TCP 192.0.2.10:80 served nobody for 24 s, on this machine" in found
+    assert 'x="200" width="240" height="10" class="bad"' in found
+    assert ("Who had the addresses" in text()) is has_link
