@@ -176,3 +176,25 @@ def test_ci_fails_instead_of_using_the_slow_kernel(results, tmp_path) -> None:
     assert done.returncode == 1, done.stderr
     failure = done.stdout.partition("FAILED kernel: the layer ran no test")[2]
     assert "the download of Debian testing's kernel failed" in failure
+
+
+@pytest.mark.parametrize(
+    ("words", "status", "said"),
+    [
+        ("--help", 0, "tests/run all "),
+        ("topology -h", 0, "tests/run all "),
+        ("help", 2, "unknown layer help"),
+        ("--version", 2, "write the layer first"),
+        ("topology tests/nothing", 2, "there is no file or folder tests/nothing"),
+    ],
+)
+def test_help_and_unknown_words_install_nothing(words, status, said, tmp_path) -> None:
+    (tmp_path / "tests").mkdir()
+    shutil.copy(ROOT / "tests/run", tmp_path / "tests")
+    stubs = "check_python() { true; }\ninstall_packages() { exit 99; }\n"
+    (tmp_path / "tests/setup.sh").write_text((ROOT / "tests/setup.sh").read_text() + stubs)
+
+    done = subprocess.run(["bash", tmp_path / "tests/run", *words.split()], capture_output=True, text=True)
+
+    assert done.returncode == status
+    assert said in done.stdout + done.stderr
