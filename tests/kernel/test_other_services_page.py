@@ -19,8 +19,7 @@ import pytest
 
 from tests.kernel.helpers import real_servers
 from tests.kernel.helpers.services_bed import DIRECTORS, DOCS, SERVERS, UNPACKED, ServicesBed, steps
-from tests.kernel.helpers.web_service_page import COPY
-from tests.topology.helpers.machines import replacing, start_readme_pair, stop_second_director
+from tests.topology.helpers.machines import COPY, replacing, start_readme_pair, stop_second_director
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 

@@ -19,6 +19,7 @@ from tests.packaging.helpers.director import CONF, HAS_VIP, VIP, BootedDirector
 from tests.packaging.helpers.docker_host import BASE_IMAGE, CHECKOUT, DockerHost, copy_checkout, prepare_system
 from tests.releases import ROOT
 from tests.topology.helpers.engine import Options
+from tests.topology.helpers.machines import COPY
 from tests.topology.helpers.net import Net
 
 pytestmark = [pytest.mark.root, pytest.mark.release, pytest.mark.timeout(2400)]  # with debootstrap
@@ -33,6 +34,7 @@ def blocks(heading: str) -> list[str]:
 
 (BUILD,) = blocks("Build the image")
 INIT, START, TEST = blocks("Start a pair")
+INIT += f"cd /etc/keepalived\n{COPY}"
 (RUN,) = blocks("Docker and Podman")
 PUBLISH, SCRIPT_USER, WEB_CHECK, DNS_CHECK, TRACK_WEB = blocks("A service in a container")
 CHECKS = SCRIPT_USER + WEB_CHECK + DNS_CHECK

@@ -6,11 +6,9 @@ import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from tests.topology.helpers.machines import commands
+from tests.topology.helpers.machines import COPY, commands
 
 PAGE = (Path(__file__).parents[3] / "docs/balance-a-web-service.md").read_text()
-(COPY,) = re.findall(r"ssh root@.*\n.*<second.conf\n", PAGE)
-"""Later sections refer to this command."""
 ON = {
     "the first director": ["director1"],
     "each director": ["director1", "director2"],

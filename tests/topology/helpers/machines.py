@@ -47,12 +47,17 @@ while [ -e /run/keepalived.pid ]; do sleep 0.05; done
 """What the machines lack. All copies go to the second director."""
 
 
+(COPY,) = re.findall(r"ssh root@.*\n.*<second.conf\n", README)
+"""The command that copies the second file. The guides link to it."""
+
+
 def commands(text: str, machines: Mapping[str, Sequence[str]]) -> Iterator[tuple[Sequence[str], str]]:
     """The machines and the commands of each code block that follows a sentence such as "On each director, …:".
 
-    The block that copies the second file continues the one before it.
+    The command that copies the second file continues the block before it, also if the text only links to it.
     """
     text = re.sub(r"```\n\n *Then copy the second file[^`]*```sh\n", "\n", text)
+    text = re.sub(r"```\n\n *Then \[copy the second file\]", lambda _: f"{COPY}```", text)
     for where, block in re.findall(r"\bOn ((?:(?!\n\n)[^:])*):\n\n *```sh\n(.*?)```", text, re.DOTALL):
         yield next(names for words, names in machines.items() if where.startswith(words)), block
 
