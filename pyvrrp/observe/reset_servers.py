@@ -24,6 +24,11 @@ class ResetServer:
         return f"{describe_told(self.connections)} of the real server {self.address}, because {self.reason}"
 
 
+def describe_probes(address: str, sessions: int) -> str:
+    plural = "" if sessions == 1 else "s"
+    return f"the real server {address} answers again: sent it probes that end {sessions:,} broken connection{plural}"
+
+
 def describe_told(connections: int) -> str:
     """Nobody knows whether the packets have arrived."""
     return f"sent tickle ACKs for {connections:,} broken connection{'' if connections == 1 else 's'}"

@@ -15,7 +15,7 @@ import pytest
 from pyvrrp.extensions.resets.core.dead_servers import PATIENCE
 from pyvrrp.time_units import seconds
 from tests.kernel.helpers.lasting_bed import LastingBed, ask
-from tests.kernel.helpers.traffic_bed import FAMILIES, PORT, VIP
+from tests.kernel.helpers.traffic_bed import CLIENT, FAMILIES, PORT, VIP
 from tests.topology.helpers.waiting_clients import KEYWORD, LINK, is_established
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
@@ -35,9 +35,11 @@ def holds_for(seconds: float, condition: Callable[[], bool]) -> None:
         time.sleep(0.2)
 
 
-@pytest.mark.parametrize(("method", "has_mark"), [("NAT", False), release("DR", False), release("DR", True)])
-def test_only_the_clients_of_the_dead_server_are_reset(tmp_path: Path, method: str, has_mark: bool) -> None:
-    """The second server has stopped listening, and is drained for IPv6."""
+@pytest.mark.parametrize(
+    ("method", "has_mark"), [("NAT", False), release("DR", False), release("DR", True), release("TUN", True)]
+)
+def test_only_the_connections_of_the_dead_server_end_on_both_sides(tmp_path: Path, method: str, has_mark: bool) -> None:
+    """The second server has stopped listening, and is drained for IPv6. The first one returns, drained for IPv6."""
     with closing(LastingBed(tmp_path, method)) as bed:
         if has_mark:
             bed.mark_packets_to_vips()
@@ -46,6 +48,7 @@ def test_only_the_clients_of_the_dead_server_are_reset(tmp_path: Path, method: s
         bed.until_tracked(9)
         bed.answers.die("rs2", "inet")
         assert bed.command("d1", "drain", bed.address("rs2", "inet6"))[0] == 0
+        ports = {clients["rs1"].getsockname()[1] for clients in (ipv4, ipv6, sending)}
         bed.set_cable("rs1", up=False)
         sending["rs1"].sendall(b"who\n")
         bed.until_reset(*(clients.pop("rs1") for clients in (ipv4, ipv6, sending)))
@@ -54,8 +57,32 @@ def test_only_the_clients_of_the_dead_server_are_reset(tmp_path: Path, method: s
         )
         bed.until(lambda: told in bed.command("d1", "show")[1], what="show has the number")
         others = [pair for clients in (ipv4, ipv6, sending) for pair in clients.items()]
-        holds_for(3, lambda: all(is_established(client) for _, client in others))
+        assert bed.sessions("rs1") == ports
+        assert bed.command("d1", "drain", bed.address("rs1", "inet6"))[0] == 0
+        bed.set_cable("rs1", up=True)
+        bed.until(lambda: not bed.sessions("rs1"), what="the server ends its sessions")
+        assert len(bed.sessions("rs2")) == len(bed.sessions("rs3")) == len(ports)
         assert [ask(client) for _, client in others] == [name for name, _ in others]
+        assert bed.command("d1", "drain", bed.address("rs1", "inet6"), "--wait", "30s")[0] == 0
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("method", ["NAT", "DR"])
+@pytest.mark.parametrize("more", ["inhibit_on_failure", ""])
+def test_a_server_with_a_firewall_ends_its_sessions(tmp_path: Path, method: str, more: str) -> None:
+    """Only the SYN passes that firewall. Without `inhibit_on_failure`, the server has left the table meanwhile."""
+    with closing(LastingBed(tmp_path, method)) as bed:
+        bed.start_pools(bed.pool(more=more))
+        only_syn = "INPUT -p tcp --tcp-flags SYN,RST NONE -j DROP"
+        clients = bed.open()
+        bed.until_tracked(3)
+        bed.set_cable("rs1", up=False)
+        bed.until_reset(clients.pop("rs1"))
+        assert bed.sessions("rs1")
+        bed.servers["rs1"].run("iptables-legacy", "-A", *only_syn.split(), "-s", CLIENT)
+        bed.set_cable("rs1", up=True)
+        bed.until(lambda: not bed.sessions("rs1"), what="the server ends its session")
+        assert [ask(client) for client in clients.values()] == list(clients)
 
 
 def test_a_short_silence_keeps_the_connections_and_a_reboot_or_a_removal_ends_them(tmp_path: Path) -> None:

@@ -46,6 +46,11 @@ class OpenConnections:
         """Whether its flow is known, with any timeout and server."""
         return ipvs.flow(record) in self._ranks[_rank(record)]
 
+    def has_same_server(self, record: bytes) -> bool:
+        """Whether its flow is known, and leads to its real server."""
+        entry = self._ranks[_rank(record)].get(ipvs.flow(record))
+        return entry is not None and ipvs.has_same_server(entry.record, record)
+
     @property
     def established(self) -> int:
         """The number of TCP and SCTP connections."""

@@ -54,6 +54,7 @@ if TYPE_CHECKING:
     from pyvrrp.extensions.local_services.port_questions import Questions
     from pyvrrp.extensions.local_services.stored_data import StoredDataQuestions
     from pyvrrp.extensions.resets.settings import SettingsMaker
+    from pyvrrp.extensions.resets.weightless import WeightlessServers
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.observe.others import ClosedPort, OtherDirector, OtherUnit
@@ -90,6 +91,8 @@ class ConnectionsProcess(StateFollower):
         """It exists while `reset_broken_connections` is in effect."""
         self._resets: ResetsSnapshot | None = None
         self._pool_settings: PoolSettings | None = None
+        self._weightless: WeightlessServers | None = None
+        """It exists while the connections of pools get resets."""
         self._pools = PoolState()
         self._instance: VrrpInstance | None = None
         self._is_balancer = self._has_servers = self._has_mixed_families = False
@@ -278,6 +281,12 @@ class ConnectionsProcess(StateFollower):
             self._reset_settings = SettingsMaker(config)
         else:
             self._reset_settings = self._resets = None
+        if self._pool_settings is not None and self._pool_settings.resets:
+            from pyvrrp.extensions.resets.weightless import WeightlessServers
+
+            self._weightless = self._weightless or WeightlessServers(self._workers, self._send_task)
+        else:
+            self._weightless = None
         if self._drains is not None:
             self._drains.configure(config)
         if self._instance is None:
@@ -332,6 +341,8 @@ class ConnectionsProcess(StateFollower):
             from pyvrrp.extensions.resets.settings import with_held_vips
 
             pools = with_held_vips(self._pool_settings, vrrp.instances)
+            if self._weightless is not None:
+                pools = replace(pools, weightless=self._weightless.read())
         return settings and replace(
             settings,
             messages=tuple(self._messages.items()),

@@ -77,6 +77,9 @@ class PoolSettings:
     drained: tuple[str, ...] = ()
     """The addresses of the drained real servers."""
     sorry_servers: tuple[tuple[str, int], ...] = ()
+    weightless: tuple[str, ...] | None = None
+    """The real servers that are down or have weight 0. Any other one with weight 0 in IPVS is drained or withheld.
+    None: no server is withheld."""
     resets: bool = False
     """Whether `reset_broken_connections` is in effect."""
 

@@ -1,4 +1,4 @@
-"""The master's task for the connections of pools: it feeds `core.dead_servers` and `core.recount`, and obeys them."""
+"""The master's task for the connections of pools: it feeds the decisions in `core`, and obeys them."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import errno
 import math
 from collections import Counter, deque
+from collections.abc import Mapping
 from contextlib import closing, suppress
 from ipaddress import ip_address
 from socket import IPPROTO_TCP
@@ -20,17 +21,18 @@ from pyvrrp.extensions.resets.core.dead_servers import LOOK_INTERVAL, DeadServer
 from pyvrrp.extensions.resets.core.pools import Server, Service, Standing, Table
 from pyvrrp.extensions.resets.core.recount import Recount
 from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, Schedule
+from pyvrrp.extensions.resets.core.stale_sessions import LIMIT, StaleSessions, flow_of
 from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
-from pyvrrp.extensions.resets.sender import Sender, send_tickles, stopped_by_full_table
+from pyvrrp.extensions.resets.sender import Sender, send_probes, send_tickles, stopped_by_full_table
 from pyvrrp.kernel.devices.neighbor import SignsOfLife
 from pyvrrp.kernel.lvs import ipvs_connections
 from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.netfilter.tables import TABLE_IS_FULL
-from pyvrrp.kernel.routes.ipsec import behind_ipsec
+from pyvrrp.kernel.routes.ipsec import Policies
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json_text
-from pyvrrp.observe.reset_servers import ResetServer
+from pyvrrp.observe.reset_servers import ResetServer, describe_probes
 from pyvrrp.runtime.helper_process import send, start_task
 from pyvrrp.time_units import MILLISECOND, MINUTE, SECOND, Micros, seconds
 from pyvrrp.wire import ipvs_connections as ipvs
@@ -38,6 +40,10 @@ from pyvrrp.wire.connections import FourTuple
 
 _PAUSE_PER_SERVER: Final[Micros] = MILLISECOND
 """Between two readings of the table. The pauses depend on sizes, because those from CPU time delay a busy machine."""
+_PAUSE_PER_POLICY: Final[Micros] = MILLISECOND
+"""Between two listings of the IPsec policies."""
+_AWAIT_INTERVAL, _PAUSE_PER_AWAITED = SECOND, 10 * MILLISECOND
+"""Between two looks at the servers with stale sessions. Some never return."""
 _PAUSE_PER_CONNECTION, _URGENT_PAUSE_PER_CONNECTION = 100, 5
 """Microseconds between two listings of the connections, usually and after a change of the table."""
 _MIN_LISTING_PAUSE: Final[Micros] = 2 * SECOND
@@ -49,6 +55,7 @@ _RECEIVER_TIME: Final[Micros] = 2 * SECOND
 _MAX_NAMED: Final = 10
 """The number of servers in `pyvrrp show`."""
 _READ, _ASK, _REFUSE, _SEND, _PROBE, _COUNT = "read", "ask", "refuse", "send", "probe", "count"
+_AWAIT, _RESTORE, _TELL = "await", "restore", "tell"
 """The operations that the kernel can refuse."""
 
 _Cause = tuple[str, str]
@@ -62,9 +69,17 @@ class PoolRunner:
         self._supervisor, self._tracker = supervisor, tracker
         self._problems = Problems(supervisor)
         self._servers = DeadServers()
+        self._stale = StaleSessions(tracker.connections)
+        self._has_forgotten = False
+        """Whether the log has said that the list of stale sessions is full."""
         self._recount = Recount(monotonic() if tracker.has_uncounted_connections else None)
-        self._look_at = self._table_at = self._listed_at = 0
+        self._look_at = self._table_at = self._listed_at = self._await_at = self._policies_at = 0
         self._must_list = True
+        self._table: Table = {}
+        self._is_table_new = False
+        self._weightless: set[Server] | None = None
+        """The servers whose weight 0 concerns their open connections. None means all."""
+        self._policies: Policies | None = None
         self._neighbors: set[bytes] = set()
         """The watched servers and witnesses whose MAC address was known at some time."""
         self._condemned: deque[tuple[bytes, _Cause]] = deque()
@@ -92,10 +107,17 @@ class PoolRunner:
             return
         if not settings.resets:
             self._servers = DeadServers()
+        if settings.weightless != self._settings.weightless:
+            self._look_at = 0
         self._settings, self._must_list = settings, True
         self._devices = {ip_address(vip).packed: device for vip, device in settings.devices}
         self._servers.drained = {ip_address(address).packed for address in settings.drained}
         self._servers.sorry_servers = {Server(ip_address(host).packed, port) for host, port in settings.sorry_servers}
+        self._weightless = None
+        if settings.weightless is not None:
+            self._weightless = {*map(_server_named, settings.weightless), *self._servers.sorry_servers}
+        self._is_table_new = True
+        self._stale.keep(self._devices if settings.resets else {})
         for schedule in (self._broken, self._doubtful):
             schedule.keep(lambda flow: flow.destination in self._devices)
         self._changed.set()
@@ -124,6 +146,7 @@ class PoolRunner:
                 self._look(at)
             self._sender.remove_entries(at, _KnownFlows(self._tracker))
         self._refuse(at)
+        self._tell_servers(at)
         self._tickle_broken(at)
         self._tickle_doubtful(at)
         self._report_state(at)
@@ -133,6 +156,7 @@ class PoolRunner:
             at + BATCH_INTERVAL if self._condemned else None,
             self._broken.due_at,
             self._doubtful.due_at,
+            self._stale.due_at,
         )
         return min(time for time in times if time is not None)
 
@@ -167,8 +191,8 @@ class PoolRunner:
     def _doubt(self, at: Micros, records: list[bytes]) -> None:
         if self._doubtful.due_at is None:
             self._seen_by_ipvs.clear()
-        self._seen_by_ipvs.update(_flow(each) for each in records if each[0] == ipvs.IPV6 and not ipvs.has_nat(each))
-        self._doubtful.add(at, (flow for flow in map(_flow, records) if flow.destination in self._devices))
+        self._seen_by_ipvs.update(flow_of(each) for each in records if each[0] == ipvs.IPV6 and not ipvs.has_nat(each))
+        self._doubtful.add(at, (flow for flow in map(flow_of, records) if flow.destination in self._devices))
 
     # Dead servers
 
@@ -176,9 +200,10 @@ class PoolRunner:
         servers = self._servers
         if at >= self._table_at:
             with self._problems.attempt(_READ):
-                table, size = _read_table()
-                self._must_list |= servers.note_table(at, table)
+                (self._table, size), self._is_table_new = _read_table(), True
                 self._table_at = at + size * _PAUSE_PER_SERVER
+        if self._is_table_new:
+            self._note_table(at)
         if _READ in self._problems:  # nothing is reset without facts
             return
         may_find_more = not servers.is_all_well or not self._tracker.is_complete
@@ -191,30 +216,62 @@ class PoolRunner:
             self._must_list = False
         with self._problems.attempt(_ASK):
             signs = SignsOfLife(servers.addresses)
-            decisions = servers.look(at, self._without_distant(signs.read_ages()))
+            decisions = servers.look(at, self._without_distant(at, signs.read_ages()))
             self._doubt(at, decisions.doubtful)
             if decisions.broken:
                 self._condemn(at, decisions.broken)
             signs.ask(decisions.questions)
+        if self._stale and at >= self._await_at:
+            with self._problems.attempt(_AWAIT):
+                self._await_servers(at)
 
-    def _without_distant(self, ages: dict[bytes, float]) -> dict[bytes, float]:
+    def _note_table(self, at: Micros) -> None:
+        self._is_table_new = False
+        self._must_list |= self._servers.note_table(at, self._without_withholding(self._table))
+        if self._stale:
+            self._stale.note_table(at, self._table)
+
+    def _without_withholding(self, table: Table) -> Table:
+        """Give the withheld servers their weights. Their open connections wait for the retries of their checks."""
+        weightless, drained = self._weightless, self._servers.drained
+        if weightless is None:
+            return table
+
+        def restored(servers: Mapping[Server, bool]) -> Mapping[Server, bool]:
+            if all(servers.values()):
+                return servers
+            return {
+                server: has_weight or not (server in weightless or server.address in drained)
+                for server, has_weight in servers.items()
+            }
+
+        return {service: restored(servers) for service, servers in table.items()}
+
+    def _without_distant(self, at: Micros, ages: dict[bytes, float]) -> dict[bytes, float]:
         """A server in an IPsec tunnel can have a route without a gateway, but it answers no ARP request."""
         self._neighbors &= self._servers.addresses
         self._neighbors.update(address for address, age in ages.items() if age < math.inf)
-        unproven = [address for address in ages if address not in self._neighbors]
-        distant = behind_ipsec(unproven) if unproven else ()
-        return {address: age for address, age in ages.items() if address not in distant}
+        return {address: age for address, age in ages.items() if not self._is_distant(at, address)}
+
+    def _is_distant(self, at: Micros, address: bytes) -> bool:
+        if address in self._neighbors:
+            return False
+        if self._policies is None or at > self._policies_at:
+            self._policies = Policies()
+            self._policies_at = at + self._policies.count * _PAUSE_PER_POLICY
+        return self._policies.covers(address)
 
     def _condemn(self, at: Micros, broken: dict[ipvs.Route, Standing]) -> None:
-        """The table may be some seconds old, and a server that has returned to it gets new connections."""
-        (table, _), routes = _read_table(), self._list_connections(at)
-        self._servers.note_table(at, table)
-        self._must_list = True
+        """The table and the policies may be old. A server that has returned to the table gets new connections."""
+        (self._table, _), routes = _read_table(), self._list_connections(at)
+        self._note_table(at)
+        self._must_list, self._policies = True, None
         for route, standing in broken.items():
-            if self._servers.standing(route) is standing:
+            is_proven = standing is Standing.REMOVED or not self._is_distant(at, route.server)
+            if is_proven and self._servers.standing(route) is standing:
                 protocol = "ARP" if len(route.server) == 4 else "neighbor discovery"
                 reason = "it has left the pool" if standing is Standing.REMOVED else f"it does not answer {protocol}"
-                cause = str(Endpoint(ip_address(route.server), route.server_port)), reason
+                cause = _name_of(Server(route.server, route.server_port)), reason
                 self._condemned.extend((record, cause) for record in routes.get(route, ()))
 
     def _refuse(self, at: Micros) -> None:
@@ -232,11 +289,12 @@ class PoolRunner:
             if record in connections and ipvs.virtual_address(record) in self._devices
         }
         with self._problems.attempt(_REFUSE):
-            self._write_refusals(at, list(map(_flow, causes)))
+            self._write_refusals(at, list(map(flow_of, causes)))
             for record, cause in causes.items():
                 connections.end(record)
-                self._untold[_flow(record)] = cause
-            self._broken.add(at + _REFUSAL_TIME, map(_flow, causes))
+                self._untold[flow_of(record)] = cause
+            self._broken.add(at + _REFUSAL_TIME, map(flow_of, causes))
+            self._keep_stale(at, list(causes))
         if _REFUSE in self._problems:  # the next verdict tries again
             self._condemned.clear()
 
@@ -256,11 +314,45 @@ class PoolRunner:
             self._receiver.close()
             self._receiver = None
 
+    # Servers that return
+
+    def _keep_stale(self, at: Micros, records: list[bytes]) -> None:
+        if not self._stale:
+            self._has_forgotten, self._is_table_new = False, True
+        if self._stale.add(at, records) and not self._has_forgotten:
+            self._has_forgotten = True
+            text = f"remembers only the last {LIMIT:,} broken connections. A real server that returns keeps the others"
+            self._supervisor.event(Level.WARNING, f"reset_broken_connections {text}")
+
+    def _await_servers(self, at: Micros) -> None:
+        awaited = self._stale.awaited(at)
+        self._await_at = at + _AWAIT_INTERVAL + len(awaited) * _PAUSE_PER_AWAITED
+        if awaited:
+            signs = SignsOfLife(awaited)
+            ages = signs.read_ages()
+            self._stale.note_answers(at, ages)
+            signs.ask(address for address, age in ages.items() if age >= 3 * SECOND)
+
+    def _tell_servers(self, at: Micros) -> None:
+        work = self._stale.take_work(at)
+        if work.records:
+            with self._problems.attempt(_RESTORE):
+                self._sender.release(work.refused)
+                self._write(at, work.records)
+        if work.acks or work.syns:
+            with self._problems.attempt(_TELL):
+                send_probes(work.acks, self._devices, has_syn=False, is_balanced=True)
+                send_probes(work.syns, self._devices, is_balanced=True)
+        if _RESTORE not in self._problems and _TELL not in self._problems:
+            for server, count in work.told.items():
+                self._supervisor.event(Level.INFO, describe_probes(_name_of(server), count))
+
     # The tickles
 
     def _tickle_broken(self, at: Micros) -> None:
-        known = _KnownFlows(self._tracker)
-        if tickles := [tickle for tickle in self._broken.take_batch(at) if tickle.connection not in known]:
+        known, restored = _KnownFlows(self._tracker), self._stale.being_told
+        due = (tickle for tickle in self._broken.take_batch(at) if tickle.connection not in restored)
+        if tickles := [tickle for tickle in due if tickle.connection not in known]:
             errors = self._sender.send(at, tickles, self._devices)
             self._broken.retry(at, stopped_by_full_table(tickles, errors))
             sent = (tickle.connection for tickle in tickles if tickle.connection not in errors)
@@ -310,8 +402,13 @@ class _KnownFlows:
         return isinstance(flow, FourTuple) and self._connections.knows(ipvs.refusing(*flow))
 
 
-def _flow(record: bytes) -> FourTuple:
-    return FourTuple(*ipvs.client_and_vip(record))
+def _name_of(server: Server) -> str:
+    return str(Endpoint(ip_address(server.address), server.port))
+
+
+def _server_named(name: str) -> Server:
+    endpoint = Endpoint.parse(name)
+    return Server(endpoint.address.packed, endpoint.port)
 
 
 def _read_table() -> tuple[Table, int]:

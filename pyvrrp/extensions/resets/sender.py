@@ -58,6 +58,10 @@ class Sender:
         with suppress(KernelError):
             self._table.remove(list(map(_entry, broken)))
 
+    def release(self, connections: Sequence[FourTuple]) -> None:
+        """Remove the entries that were added for these connections. With NAT, they lack the real server."""
+        self.make_room([flow for flow in connections if self._entries.pop(flow, None) is not None])
+
     def _admit(self, at: Micros, connections: Sequence[FourTuple]) -> None:
         refused = set(range(len(connections)))
         with suppress(KernelError):  # without conntrack, no firewall has a state
@@ -98,15 +102,23 @@ def send_tickles(tickles: Sequence[Tickle], devices: Mapping[bytes, str]) -> dic
     return errors
 
 
-def send_probes(connections: Sequence[FourTuple], devices: Mapping[bytes, str]) -> None:
-    """Send each socket of this machine a SYN from the address of its client. Raises KernelError."""
+def send_probes(
+    connections: Sequence[FourTuple], devices: Mapping[bytes, str], *, has_syn: bool = True, is_balanced: bool = False
+) -> None:
+    """Send each socket a probe from the address of its client. Raises KernelError.
+
+    `is_balanced`: the sockets are on real servers, so IPVS must forward the probes.
+    """
     for vip in {flow.destination for flow in connections}:
         with _open(vip, devices[vip]) as sock, translated(f"probe the connections to {ip_address(vip)}"):
+            if is_balanced and len(vip) == 4:
+                sock.setsockopt(socket.IPPROTO_IP, _IP_NODEFRAG, 0)
             target = sock.getsockname()
             sock.setsockopt(*_TRANSPARENT[len(vip)], 1)
             for flow in connections:
                 if flow.destination == vip:
-                    sock.sendmsg([encode_probe(flow)], [_source_option(flow.source)], 0, (target[0], 0, *target[2:]))
+                    probe = encode_probe(flow, has_syn=has_syn)
+                    sock.sendmsg([probe], [_source_option(flow.source)], 0, (target[0], 0, *target[2:]))
 
 
 def _source_option(address: bytes) -> tuple[int, int, bytes]:

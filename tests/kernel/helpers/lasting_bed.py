@@ -102,6 +102,12 @@ class LastingBed(TrafficBed):
                     key.fileobj.setsockopt(socket.IPPROTO_TCP, _TCP_REPAIR, struct.pack("i", 1))
                     key.fileobj.close()
 
+    def sessions(self, name: str) -> set[int]:
+        """Return the clients' ports of the connections that this server has."""
+        lines = self.servers[name].run("ss", "-Htn", "state", "established").splitlines()
+        peers = (line.split()[-1].rpartition(":") for line in lines)
+        return {int(port) for host, _, port in peers if host.strip("[]") in (CLIENT, CLIENT6)}
+
     def command(self, director: str, *words: str) -> tuple[int, str]:
         done = pyvrrp(*words, "--socket", self.daemons[director].socket)
         return done.returncode, " ".join((done.stdout + done.stderr).split())

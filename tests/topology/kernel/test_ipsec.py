@@ -28,6 +28,9 @@ TUNNEL = "tmpl src 192.0.2.1 dst 192.0.2.2 proto esp mode tunnel"
         (f"dst fd00::/64 dir out {TUNNEL}", ["fd00::1"], ["fd00:0:0:1::1", "253.0.0.0"]),
         (f"dst 10.0.0.1 dir in {TUNNEL}", [], ["10.0.0.1"]),
         ("dst 192.0.2.0/24 dir out", [], ["192.0.2.77"]),  # a bypass for the local network
+        (f"dst 0.0.0.0/0 dir out if_id 7 {TUNNEL}", [], ["192.0.2.77"]),
+        (f"dst 0.0.0.0/0 dir out mark 7 {TUNNEL}", [], ["192.0.2.77"]),
+        (f"dst 192.0.2.77 dir out mark 7 {TUNNEL}", ["192.0.2.77"], []),
     ],
 )
 def test_only_a_policy_that_sends_with_ipsec_counts(policy: str, covered: list[str], others: list[str]) -> None:
@@ -37,10 +40,12 @@ def test_only_a_policy_that_sends_with_ipsec_counts(policy: str, covered: list[s
         director = net.add_host("director")
         net.connect(director, "eth0", "br0", "192.0.2.1/24")
         with inside(director.namespace):
-            assert ipsec.behind_ipsec(addresses) == set()
+            assert not any(map(ipsec.Policies().covers, addresses))
         director.run("ip", "xfrm", "policy", "add", *policy.split())
         with inside(director.namespace):
-            assert ipsec.behind_ipsec(addresses) == set(addresses[: len(covered)])
+            policies = ipsec.Policies()
+        assert list(filter(policies.covers, addresses)) == addresses[: len(covered)]
+        assert policies.count == 1
 
 
 @pytest.mark.parametrize(("number", "is_possible"), [(errno.EPROTONOSUPPORT, False), (errno.EACCES, True)])
@@ -48,4 +53,4 @@ def test_without_an_answer_only_a_kernel_without_ipsec_is_certain(
     monkeypatch: pytest.MonkeyPatch, number: int, is_possible: bool
 ) -> None:
     monkeypatch.setattr(ipsec, "Netlink", Mock(side_effect=kernel_error(number, "open a netlink socket")))
-    assert bool(ipsec.behind_ipsec([bytes(4)])) is is_possible
+    assert [ipsec.Policies().covers(b"\xc0" * size) for size in (4, 16)] == [is_possible] * 2

@@ -20,5 +20,6 @@ The connections of pools are records of `wire.ipvs_connections`, which the maste
 
 - `pools`: whether the real server of a connection gets new ones
 - `dead_servers`: when its connections are broken, and when they may be
+- `stale_sessions`: the probes with which a server that returns ends the sessions of clients that were reset
 - `recount`: the tickles that let a drain count idle connections after a takeover
 """

@@ -93,6 +93,10 @@ class Pools:
             return Standing.WEIGHTLESS
         return Standing.REMOVED if weights else Standing.UNKNOWN
 
+    def mark(self, route: Route) -> int:
+        """Return the firewall mark of a pool that has its server, or 0."""
+        return min((place[0].mark for place in self._places_of(route) if self._weight(*place) is not None), default=0)
+
     def alternatives(self, route: Route) -> Iterator[Server]:
         """Yield the servers that get the new connections of its clients."""
         services = [service for service, _ in self._places_of(route)]

@@ -25,12 +25,12 @@ def encode_tickle(connection: FourTuple, *, has_syn: bool) -> bytes:
     return _encode(connection.reverse(), _ACK | (_SYN if has_syn else 0))
 
 
-def encode_probe(connection: FourTuple) -> bytes:
-    """Return a SYN in the name of the client. The server's socket answers with an ACK (RFC 5961, section 4.2).
+def encode_probe(connection: FourTuple, *, has_syn: bool = True) -> bytes:
+    """Return a SYN or an ACK in the client's name. The server's socket answers with an ACK (RFC 5961, section 4.2).
 
     That ACK has the right numbers. A client ignores it, or resets the socket if it no longer has the connection.
     """
-    return _encode(connection, _SYN)
+    return _encode(connection, _SYN if has_syn else _ACK)
 
 
 def _encode(flow: FourTuple, flags: int) -> bytes:

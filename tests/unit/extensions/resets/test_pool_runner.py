@@ -57,7 +57,9 @@ class Master:
         monkeypatch.setattr(pool_runner, "monotonic", lambda: self.at)
         monkeypatch.setattr(pool_runner, "SignsOfLife", lambda _: kernel.signs)
         self.behind_ipsec: set[bytes] = set()
-        monkeypatch.setattr(pool_runner, "behind_ipsec", self.behind_ipsec.intersection)
+        kernel.policies.return_value = Mock(count=0, covers=self.behind_ipsec.__contains__)
+        monkeypatch.setattr(pool_runner, "Policies", kernel.policies)
+        monkeypatch.setattr(pool_runner, "send_probes", kernel.send_probes)
         monkeypatch.setattr(pool_runner.ipvs_connections, "Receiver", lambda: kernel.receiver)
         kernel.handshakes.return_value = []
         monkeypatch.setattr(pool_runner.ipvs_connections, "read_stalled_handshakes", kernel.handshakes)
@@ -66,7 +68,7 @@ class Master:
         self.tracker = Mock(
             connections=self.connections, is_taking_over=False, has_uncounted_connections=has_taken_over
         )
-        self.runner = pool_runner.PoolRunner(Mock(), self.tracker, settings)
+        self.runner = pool_runner.PoolRunner(kernel.supervisor, self.tracker, settings)
         self.run(1)
 
     def add(self, *records: bytes) -> None:
@@ -127,6 +129,71 @@ def test_behind_an_ipsec_policy_only_a_former_neighbor_can_be_silent(
     master.ages[FIRST] = math.inf
     master.run(60)
     assert master.refused == [ipvs.refusing(*way(1))] * has_answered
+
+
+def test_many_ipsec_policies_are_listed_rarely_but_before_each_reset(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.kernel.policies.return_value = Mock(count=50_000, covers=lambda _: False)
+    master.runner._neighbors.clear()
+    master.lose_power()
+    master.run(10)
+    assert master.kernel.policies.call_count == 1
+    master.kernel.policies.return_value = Mock(count=50_001, covers=lambda _: True)
+    master.run(30)
+    assert (master.refused, master.kernel.policies.call_count) == ([], 2)
+
+
+def test_the_resets_of_a_withheld_server_wait_until_it_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, replace(SETTINGS, weightless=()))
+    master.lose_power()
+    master.run(60)
+    master.runner.configure(replace(SETTINGS, weightless=("10.0.0.1:80",)))
+    master.run(11)
+    assert master.refused == []
+    master.run(1)
+    assert master.refused == [ipvs.refusing(*way(1))]
+
+
+def test_the_clients_of_a_server_that_was_only_withheld_get_no_tickle(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, replace(SETTINGS, weightless=("10.0.0.1:443",)), has_taken_over=True)
+    for has_weight in (False, True, False, True):
+        master.servers[Server(FIRST, 80)] = has_weight
+        master.run(5)
+    assert master.asked == master.told == []
+    master.kernel.handshakes.assert_not_called()
+
+
+def test_a_drained_server_is_not_taken_for_a_withheld_one(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, replace(SETTINGS, weightless=(), drained=("10.0.0.1",)))
+    master.lose_power()
+    master.run(13)
+    assert master.refused == [ipvs.refusing(*way(1))]
+
+
+def test_a_server_that_returns_gets_probes_and_its_clients_no_more_tickles(monkeypatch: pytest.MonkeyPatch) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.lose_power()
+    master.run(19)
+    master.kernel.sender.send.reset_mock()
+    master.kernel.send_probes.assert_not_called()
+    master.ages[FIRST] = 0
+    master.run(10)
+    assert master.refused[1:] == [ipvs.ended(ipvs.refusing(*way(1))), ipvs.restored(record(1))]
+    master.kernel.sender.release.assert_any_call([way(1)])
+    master.kernel.send_probes.assert_any_call([way(1)], {VIP: "eth0"}, has_syn=False, is_balanced=True)
+    assert master.told == []
+    assert "10.0.0.1:80 answers again" in master.kernel.supervisor.event.call_args.args[1]
+
+
+@pytest.mark.parametrize("change", [{"resets": False}, {"devices": ()}])
+def test_no_server_is_told_without_the_keyword_or_the_vip(monkeypatch: pytest.MonkeyPatch, change: dict) -> None:
+    master = Master(monkeypatch, SETTINGS)
+    master.lose_power()
+    master.run(30)
+    master.runner.configure(replace(SETTINGS, **change))
+    master.ages[FIRST] = 0
+    master.run(30)
+    master.kernel.send_probes.assert_not_called()
 
 
 @pytest.mark.parametrize(("number", "is_repeated"), [(TABLE_IS_FULL, True), (errno.EPERM, False)])

@@ -134,13 +134,15 @@ def test_the_supervisor_passes_a_drain_a_test_and_the_pools_on() -> None:
     vip = "virtual_ipaddress {\n192.0.2.10/24\n}"
     lines = f"interface eth0\nvirtual_router_id 5\nreset_broken_connections\nkeep_connections\n{KEY % ''}\n{vip}"
     pool = "virtual_server 192.0.2.10 80 {\nprotocol TCP\nreal_server 10.0.0.1 80 {\n}\n}\n"
-    link = ConnectionsProcess(Mock(vrrp_snapshot=lambda: None), Mock(), Mock(), is_testing=lambda: True)
+    link = ConnectionsProcess(
+        Mock(vrrp_snapshot=lambda: None, snapshot=lambda _: None), Mock(), Mock(), is_testing=lambda: True
+    )
     link.configure(loaded(f"vrrp_instance V {{\n{lines}\n}}\n{pool}").config)
     link._drains = Mock(addresses={"192.0.2.10"})
     address = replace(MASTER.addresses[0], address="192.0.2.10/24", dev="eth0")
     place = link.desired(VrrpSnapshot(instances=(replace(MASTER, name="V", addresses=(address,)),)))
     assert (place.resets.drained, place.resets.is_testing) == (("192.0.2.10",), True)
-    assert place.pools == PoolSettings(devices=(("192.0.2.10", "eth0"),), resets=True)
+    assert place.pools == PoolSettings(devices=(("192.0.2.10", "eth0"),), weightless=(), resets=True)
 
 
 def test_the_status_has_what_the_helper_reports_about_pools() -> None:
