@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from pyvrrp.core.lvs.drain_orders import Protection
+from pyvrrp.core.lvs.serving import health_name
 from pyvrrp.extensions.real_servers.drains import NotNowError
+from pyvrrp.extensions.real_servers.lookup import find
 from pyvrrp.extensions.real_servers.pools import why_last
 
 if TYPE_CHECKING:
-    from pyvrrp.core.lvs.drain_orders import Protection
     from pyvrrp.extensions.real_servers.pools import Health
     from pyvrrp.model.lvs import ServiceKey
     from pyvrrp.supervision.reload.running_config import RunningConfig
@@ -23,7 +26,7 @@ _POLL_SECONDS: Final = 0.25
 _Result = TypeVar("_Result")
 
 
-class _UncheckedError(NotNowError):
+class _UncheckedError(Exception):
     """The pools can spare the server as soon as other ones have passed their first checks."""
 
 
@@ -34,28 +37,35 @@ def refuse_last(
     virtual_name: str | None,
     judged: Collection[ServiceKey] | None,
     protection: Protection,
+    *,
+    may_wait: bool,
 ) -> None:
-    """Raise NotNowError if a pool needs the server. The arguments are those of `why_last`."""
-    refusal = why_last(running, health, server, virtual_name, judged, protection)
-    if refusal is None:
-        return
-    hoped = replace(health, up=health.up.copy())
-    for pool, servers in health.unchecked.items():
-        hoped.up[pool] = health.up[pool] | servers
-    may_pass = health.unchecked and why_last(running, hoped, server, virtual_name, judged, protection) is None
-    raise (_UncheckedError if may_pass else NotNowError)(refusal)
+    """Raise NotNowError if a pool needs the server. `may_wait` comes from `after_first_checks`."""
+
+    def refusal(health: Health, protection: Protection) -> str | None:
+        return why_last(running, health, server, virtual_name, judged, protection)
+
+    if may_wait and health.unchecked:
+        hoped = replace(health, up=health.up.copy())
+        for virtual, _ in find(running.config, server, virtual_name):
+            if (name := health_name(virtual)) in health.unchecked and str(virtual.key) not in health.suspended:
+                hoped.up[name] = health.up[name] | health.unchecked[name]
+        # A sorry server prevents the refusal, but the clients need not see it while the new server is checked.
+        if any(refusal(health, rule) and not refusal(hoped, rule) for rule in (protection, Protection.LAST_SERVING)):
+            raise _UncheckedError
+    if reason := refusal(health, protection):
+        raise NotNowError(reason)
 
 
-async def after_first_checks(command: Callable[[], Awaitable[_Result]]) -> _Result:
-    """Repeat a command while `refuse_last` refuses it only because a first check has no result yet."""
+async def after_first_checks(command: Callable[[bool], Awaitable[_Result]]) -> _Result:
+    """Repeat a command while `refuse_last` waits for the result of a first check. Its argument is `may_wait`."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + FIRST_CHECK_SECONDS
-    while True:
-        began = loop.time()
-        try:
-            return await command()
-        except _UncheckedError as error:
-            if loop.time() >= deadline:
-                waited = f"The first checks have not ended within {FIRST_CHECK_SECONDS:g} s"
-                raise NotNowError(f"{error}. {waited}") from error
+    while (began := loop.time()) < deadline:
+        with suppress(_UncheckedError):
+            return await command(True)
         await asyncio.sleep(max(_POLL_SECONDS, loop.time() - began))  # with many pools, each attempt takes long
+    try:
+        return await command(False)
+    except NotNowError as error:
+        raise NotNowError(f"{error}. The first checks have not ended within {FIRST_CHECK_SECONDS:g} s") from error

@@ -53,6 +53,7 @@ class SavedServers:
         try:
             self._write(data)
         except OSError as error:
+            self.restore()  # the error can come after the rename
             advice = "Without --save, the command needs no such file"
             text = f"cannot write {self.path}: {error.strerror}; nothing was changed. {advice}"
             raise BadRequestError(text) from error

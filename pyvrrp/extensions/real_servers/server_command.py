@@ -82,7 +82,7 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
 
 async def _run(running: RunningConfig, request: _Request) -> JSON:
     try:
-        return await after_first_checks(partial(running.in_turn, partial(_run_in_turn, running, request)))
+        return await after_first_checks(lambda wait: running.in_turn(partial(_run_in_turn, running, request, wait)))
     except ChangeError as error:
         raise BadRequestError(f"{error}. Nothing was changed") from error
     except NotNowError as error:
@@ -91,7 +91,7 @@ async def _run(running: RunningConfig, request: _Request) -> JSON:
         raise BadRequestError(f"cannot {what}: {error}. Nothing was changed. {advice}") from error
 
 
-async def _run_in_turn(running: RunningConfig, request: _Request) -> JSON:
+async def _run_in_turn(running: RunningConfig, request: _Request, may_wait: bool) -> JSON:
     if running.lacks_overrides:
         raise BadRequestError(f"the disk with {running.overrides.path} does not answer yet. Nothing was changed")
     adds = request.action == "add"
@@ -105,7 +105,9 @@ async def _run_in_turn(running: RunningConfig, request: _Request) -> JSON:
     health = await read_health(running) if request.takes_out else None
     if health is not None and not (adds or request.is_forced):
         # A drain does not wait for a turn, so nothing may be awaited between this decision and the change.
-        refuse_last(running, health, request.server, request.virtual_name, None, Protection.KNOWN_LAST)
+        refuse_last(
+            running, health, request.server, request.virtual_name, None, Protection.KNOWN_LAST, may_wait=may_wait
+        )
     file = await _apply(running, state, changes, is_saved=request.is_saved)
     weight_in = {change.virtual_server: change.weight for change in changes}
     endpoints = {change.server for change in changes}

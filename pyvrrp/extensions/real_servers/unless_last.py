@@ -90,11 +90,11 @@ async def drain_unless_known(
 
 
 async def _try_plain_drain(
-    running: RunningConfig, shared: SharedDrains | None, server: str, virtual_name: str | None
+    running: RunningConfig, shared: SharedDrains | None, server: str, virtual_name: str | None, may_wait: bool
 ) -> JSON:
     masters, judged = await _ask_reachable_masters(running, shared, server, virtual_name)
     health = await read_health(running)
-    outcome = _decide_here(running, shared, health, server, virtual_name, judged, Protection.KNOWN_LAST)
+    outcome = _decide_here(running, shared, health, server, virtual_name, judged, Protection.KNOWN_LAST, may_wait)
     log_drains(running, outcome)
     if shared is None:
         await save(running, outcome.drained)
@@ -145,10 +145,11 @@ def _decide_here(
     virtual_name: str | None,
     judged: Collection[ServiceKey] | None,
     protection: Protection,
+    may_wait: bool = False,
 ) -> Outcome:
     """In a pool that is not `judged`, the order waits until this director can spare the server too."""
     names = dict.fromkeys(str(real.endpoint) for _, real in check_server(running.config, server, virtual_name))
-    refuse_last(running, health, server, virtual_name, judged, protection)
+    refuse_last(running, health, server, virtual_name, judged, protection, may_wait=may_wait)
     subjects = [Subject(name, virtual_name) for name in names]
     return decide(running, shared, subjects, drains=True, protection=protection, health=health)
 

@@ -75,12 +75,12 @@ async def test_a_drained_server_needs_no_force(tmp_path: Path) -> None:
 
 
 @TAKE_OR_DRAIN
-@pytest.mark.parametrize("works", [True, False])
-async def test_it_waits_for_the_first_check_of_an_added_server(tmp_path: Path, how: str, works: bool) -> None:
-    director = started(tmp_path, {A: 1}, dead="" if works else NEW)
+@pytest.mark.parametrize(("works", "lines"), [(True, ""), (False, ""), (True, "sorry_server 10.0.0.9 80")])
+async def test_it_waits_for_the_first_check_of_an_added_server(tmp_path: Path, how: str, works: bool, lines) -> None:
+    director = started(tmp_path, {A: 1}, "" if works else NEW, f"lb_algo wrr\n{lines}")
     await director.server("add", NEW)
     taking = asyncio.create_task(take(director, how, A))
-    while director.workers.read_snapshot.call_count < 3:
+    while director.workers.read_snapshot.call_count < 3 and not taking.done():
         await asyncio.sleep(0.001)
     assert isinstance(await director.server("weight", NEW, 2), dict), "other commands do not wait"
     assert (taking.done(), director.serving()) == (False, {A: 1})
@@ -104,4 +104,12 @@ async def test_it_does_not_wait_for_a_server_that_would_get_no_clients(tmp_path:
     await director.ask("server", action="add", server=NEW, virtual_server="192.0.2.10", weight=0)
     director.workers.read_snapshot.reset_mock()
     assert f"{NEW} has weight 0" in await director.server("remove", A)
+    assert director.workers.read_snapshot.call_count == 1
+
+
+async def test_it_does_not_wait_for_checks_that_are_suspended(tmp_path: Path) -> None:
+    director = started(tmp_path, {A: 1}, lines="lb_algo wrr\nha_suspend")
+    await director.server("add", NEW)
+    director.workers.read_snapshot.reset_mock()
+    assert isinstance(await director.server("remove", A), dict)
     assert director.workers.read_snapshot.call_count == 1

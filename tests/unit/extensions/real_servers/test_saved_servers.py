@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -98,3 +99,11 @@ def test_a_link_stays(tmp_path: Path) -> None:
     running.command("weight", "10.0.0.1:80", 8)
     assert running.saved.is_symlink()
     assert target.read_text() == f"# managed\nserver_changes {{\n    10.0.0.1:80 weight 8 {HTTP}\n}}\n"
+
+
+def test_a_refusal_after_the_rename_leaves_no_line(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    running = Running(tmp_path, b"# managed\n")
+    monkeypatch.setattr(os, "chown", Mock(side_effect=PermissionError(1, "Operation not permitted")))
+    with pytest.raises(BadRequestError, match="nothing was changed"):
+        running.command("weight", "10.0.0.1:80", 8)
+    assert running.saved.read_bytes() == b"# managed\n"
