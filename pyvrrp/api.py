@@ -283,7 +283,8 @@ def failover(
     """Hand the instance or sync group `name` over to another director, until `resume`.
 
     Raises RefusedError if the other director is known to be broken, or if none takes over: this one then stays master.
-    The same holds if the new master of a gateway does not forward. With `force`, it gives up the VIPs in any case.
+    The same holds if the new master refuses all ports for 7 s, or if that of a gateway does not forward. With `force`,
+    it gives up the VIPs in any case.
 
     With `drain`, the open TCP connections of this director continue for this long at most. The function returns after
     the handover: `wait_for_drain` waits for the connections. A drain in front of a database can lose writes, so it

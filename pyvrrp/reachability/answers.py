@@ -125,6 +125,8 @@ class PortAnswer:
     """With ANSWERED: how many of `Port.connections` got no answer that a client accepts. `detail` describes them."""
     is_partial: bool = False
     """With ANSWERED: the connections may have missed a real server. `detail` says why."""
+    is_reset: bool = False
+    """With REFUSED: a TCP reset was seen, and no ICMP error, with which firewalls usually reject packets."""
     mac: bytes | None = field(default=None, compare=False, repr=False)
     """The source of the frame with the answer; None if a socket has asked."""
 

@@ -274,7 +274,7 @@ class _Probe:
         if seen.acknowledged != self.sequence + 1 or not seen.flags & ACK:
             return None
         if seen.flags & RST:
-            return PortAnswer(port, Result.REFUSED)
+            return PortAnswer(port, Result.REFUSED, is_reset=True)
         if seen.source != path.target:
             return PortAnswer(port, Result.OTHER_ADDRESS, sender=seen.source)
         return PortAnswer(port, Result.ANSWERED)

@@ -35,7 +35,8 @@ _MAX_SIDES: Final = 8
 _NEIGHBORS: Final = 2
 """The number of targets in the subnet. One of them can be an address of the master."""
 _WAIT_SECONDS: Final = 0.5
-_TRACEROUTE_PORT: Final = 33434
+PROBE_PORT: Final = 33434
+"""That of traceroute."""
 _FIRST_DYNAMIC_PORT: Final = 49152
 _FAR_AWAY: Final = {4: ip_address("198.18.0.1"), 6: ip_address("2001:2::1")}
 """The Internet does not use these addresses, so only a default route leads to them."""
@@ -93,10 +94,10 @@ def ask_master(
             near = _near_targets(access, [other for _, other in sides], virtual)
             for target in [_FAR_AWAY[version], *near] if with_default_route else near:
                 path = probes.Path(own_mac, parse_mac(macs[vip.address.ip]), own_address, target)
-                was_asked |= line.try_send(access.device, probes.udp_frame(path, port, _TRACEROUTE_PORT, token, ttl=1))
+                was_asked |= line.try_send(access.device, probes.udp_frame(path, port, PROBE_PORT, token, ttl=1))
         frames = _receive(line)
     decoded = filter(None, map(probes.decode_router_error, frames))
-    errors = [e for e in decoded if (e.original.source_port, e.original.target_port) == (port, _TRACEROUTE_PORT)]
+    errors = [e for e in decoded if (e.original.source_port, e.original.target_port) == (port, PROBE_PORT)]
     was_routed = any(token in frame and probes.shows_routing(frame) for frame in frames)
     far = [error.has_expired for error in errors if error.original.target == _FAR_AWAY[version]]
     return HopAnswer(
@@ -139,7 +140,7 @@ def _answer_filter(version: int) -> list[bpf.Instruction]:
         (bpf.LOAD_BYTE, 0, 0, protocol_at),
         (bpf.JUMP_EQUAL, 2, 0, _ICMP[version]),
         (bpf.LOAD_HALF, 0, 0, port_at),
-        (bpf.JUMP_EQUAL, 0, 1, _TRACEROUTE_PORT),
+        (bpf.JUMP_EQUAL, 0, 1, PROBE_PORT),
         bpf.KEEP,
         bpf.DROP,
     ]

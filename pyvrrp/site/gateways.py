@@ -44,18 +44,25 @@ class GatewayLikelihood(IntEnum):
 
 
 def find_gateways(
-    config: Config, devices: Collection[str], listeners: Callable[[], Iterable[Listener]]
+    config: Config,
+    devices: Collection[str],
+    listeners: Callable[[], Iterable[Listener]],
+    tracked_ports: Collection[int] | None = None,
 ) -> dict[str, GatewayLikelihood]:
     """Return the answer for each instance by its name. This is the one rule for the daemon and for all commands.
 
     `devices` and `listeners` are those of this machine. Most configurations do not need the latter.
+
+    A tracker suggests a proxy, whose program may not run now. On a master whose trackers succeed, it does run, so its
+    sockets decide. Only there, pass `tracked_ports`: those on which the tracked programs listen.
     """
     default = GatewayLikelihood.UNLIKELY if _has_two_sides(config.vrrp_instances) else GatewayLikelihood.NO
     found = {instance.name: default for instance in config.vrrp_instances}
     may_be_proxy = bool(config.virtual_servers) or any(map(is_guest_bridge, devices))
-    candidates = [] if may_be_proxy else [group for group in config.failover_groups if not _tracks_program(group)]
+    groups = () if may_be_proxy else config.failover_groups
+    candidates = [group for group in groups if tracked_ports is not None or not _tracks_program(group)]
     if _has_two_sides([member for group in candidates for member in group.members]):
-        services = _Services(config, devices, listeners())
+        services = _Services(config, devices, listeners(), tracked_ports or ())
         for group in candidates:
             if services.listen_on(group):
                 answer = GatewayLikelihood.MAYBE
@@ -68,27 +75,30 @@ def find_gateways(
     return found
 
 
-def read_gateways(config: Config) -> dict[str, GatewayLikelihood]:
+def read_gateways(config: Config, tracked_ports: Collection[int] | None = None) -> dict[str, GatewayLikelihood]:
     """Return the result of `find_gateways` for the current network namespace. This reads no file."""
     from pyvrrp.kernel.sockets.listeners import read_sockets  # `pyvrrp check` does not need it
 
     with suppress(OSError):
         devices = [name for _, name in socket.if_nameindex()]
-        return find_gateways(config, devices, lambda: read_sockets().by_inode.values())
+        return find_gateways(config, devices, lambda: read_sockets().by_inode.values(), tracked_ports)
     return {instance.name: GatewayLikelihood.NO for instance in config.vrrp_instances}
 
 
 class _Services:
     """The sockets that clients may use instead of a gateway."""
 
-    def __init__(self, config: Config, devices: Collection[str], listeners: Iterable[Listener]) -> None:
+    def __init__(
+        self, config: Config, devices: Collection[str], listeners: Iterable[Listener], tracked_ports: Collection[int]
+    ) -> None:
         sockets = list(listeners)
         has_vpn = any(map(is_vpn_device, devices)) or any(listener.port in _VPN_PORTS for listener in sockets)
         metrics = config.global_defs.metrics_address
         ignored_ports = ADMIN_PORTS | _VPN_PORTS | _OWN_PORTS | {metrics.port if metrics else None}
         sockets = [listener for listener in sockets if listener.port not in ignored_ports]
-        # A router often offers DNS and the like. They count only if a VPN can be the reason for forwarding.
-        sockets = [listener for listener in sockets if has_vpn or not _is_usual_on_a_router(listener)]
+        # A router often offers DNS and the like. They count only if they are tracked, or if a VPN can be the reason
+        # for forwarding.
+        sockets = [one for one in sockets if has_vpn or one.port in tracked_ports or not _is_usual_on_a_router(one)]
         self._bound = {listener.address for listener in sockets}
         self._wildcards = [listener for listener in sockets if _serves_all_addresses(listener)]
 

@@ -40,13 +40,13 @@ def read_changes(
         try:
             change = parse_change(line.words)
         except ChangeError as error:
-            problems.error(line.line, str(error), "the line is ignored")
+            problems.error(line.line, str(error), "the line is ignored", removes=line.word)
         else:
             found[change.server, change.virtual_server] = line, change
     lines = {change: line for line, change in found.values()}
 
     def ignore(change: ServerChange, error: ChangeError) -> None:
-        problems.error(lines[change].line, str(error), "the line is ignored")
+        problems.error(lines[change].line, str(error), "the line is ignored", removes=lines[change].word)
 
     return apply_lines(virtual_servers, lines, ignore)
 

@@ -133,9 +133,9 @@ async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
         from pyvrrp.extensions.failover import drain_command as failover_drain
 
         return await failover_drain.run(daemon, arguments)
-    from pyvrrp.extensions.failover import gateway_probe
+    from pyvrrp.extensions.failover import handover
 
-    return await gateway_probe.hand_over(daemon, arguments)
+    return await handover.run(daemon, arguments)
 
 
 @_command("failover-warnings", {"name": str}, is_event=_never)

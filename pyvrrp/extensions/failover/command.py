@@ -7,21 +7,17 @@ addresses nowhere.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Iterable, Mapping
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import handover_time
-from pyvrrp.errors import KernelError
-from pyvrrp.extensions.local_services.port_survey import Survey
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.net import OWNER_PRIORITY
-from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.supervision.command_names import members_of
 from pyvrrp.supervision.reload.overrides import held_instances, renamed_failovers, with_places
@@ -37,8 +33,6 @@ _POLL_SECONDS: Final = 0.05
 """Seconds between polls of the state."""
 _SLACK_SECONDS: Final = 5.0
 """Extra seconds for a busy machine."""
-_START_SECONDS: Final = 2.0
-"""How long ports that do not answer are asked again."""
 _LATE_SECONDS: Final = 0.75
 """How long a director that is master again waits for a late successor.
 
@@ -93,11 +87,10 @@ async def resign_again(running: RunningConfig, names: Collection[str]) -> None:
     await running.reapply()
 
 
-async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
+async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> dict[str, JSON]:
     name, forced = str(arguments.get("name")), arguments.get("force") is True
     names = members_of(running.config, name)
     instances = [instance for instance in running.config.vrrp_instances if instance.name in names]
-    survey = await _find_ports(running, instances)
     before = await read_states(running, names)
     if running.test is not None:
         raise BadRequestError(f"the failover test of {running.test.name} is running: try again when it has ended")
@@ -126,8 +119,6 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
     result: dict[str, JSON] = {"outcome": outcome.value, "master": master, "refused": refused}
     if all(instance.state == "BACKUP" for instance in before):
         result["was_backup"] = True
-    if survey is not None and outcome is Outcome.TAKEN_OVER:
-        result["answers"] = await _ask_ports(survey)
     if outcome is Outcome.TAKEN_OVER and (remaining := await _remaining_masters(running, names)):
         result["remaining"] = [*remaining]
     return result
@@ -138,25 +129,6 @@ async def _remaining_masters(running: RunningConfig, moved: frozenset[str]) -> l
     others = frozenset(instance.name for instance in running.config.vrrp_instances) - moved
     states = await read_states(running, others) if others else []
     return sorted({instance.sync_group or instance.name for instance in states if instance.is_master})
-
-
-async def _find_ports(running: RunningConfig, instances: Sequence[VrrpInstance]) -> Survey | None:
-    """Before the handover, because a notify script may stop the services. None if that fails or takes too long."""
-    with suppress(OSError, KernelError):
-        return await Survey.find(running.config, instances, None, is_test=False)
-    return None
-
-
-async def _ask_ports(survey: Survey) -> JSON:
-    """The rows of the table. The new master gets a moment to start its services."""
-    loop = asyncio.get_running_loop()
-    with suppress(OSError, KernelError):
-        end = loop.time() + _START_SECONDS
-        await survey.ask_after()
-        while loop.time() < end and any(row.verdict.is_failure for row in survey.rows()):
-            await asyncio.sleep(_START_SECONDS / 4)
-            await survey.ask_after(only_failed=True)
-    return [to_json(row) for row in survey.rows()]
 
 
 def present_names(running: RunningConfig, instances: Iterable[VrrpInstance]) -> frozenset[str]:

@@ -18,7 +18,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.extensions.director_drain.requirements import unmet_requirement
 from pyvrrp.extensions.director_drain.survey import backup_actions, check_instances
 from pyvrrp.extensions.failover import command as failover
-from pyvrrp.extensions.failover import gateway_probe
+from pyvrrp.extensions.failover import handover
 from pyvrrp.extensions.local_services import stored_data
 from pyvrrp.kernel.netfilter.nftables import LinuxFirewall
 from pyvrrp.kernel.timer import monotonic
@@ -170,7 +170,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     await stored_data.check_this_director(daemon.running.config, arguments, stored_data.DRAIN)
     instances, states = await _find(daemon.running, name)
     if all(state.state != "MASTER" for state in states):  # a second command follows the drain of the first one
-        result = await gateway_probe.hand_over(daemon, arguments)
+        result = await handover.run(daemon, arguments)
         assert isinstance(result, dict)
         link = daemon.services.link
         return {**result, "drain": None if link is None else link.drains.find_own(name)}
@@ -180,7 +180,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     with refusing():
         drain = await drains.hand_over(instances, duration, force=arguments.get("force") is True)
     try:
-        result = await gateway_probe.hand_over(daemon, arguments)
+        result = await handover.run(daemon, arguments)
     except BaseException:
         drains.abort(drain, "the handover has failed")
         raise

@@ -7,19 +7,21 @@ If the directors may be no gateway, the test asks too, but only reports the answ
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.sysctl import LinuxSysctls
-from pyvrrp.reachability.next_hop import HopAnswer, ask_master, has_default_route
+from pyvrrp.reachability.next_hop import PROBE_PORT, HopAnswer, ask_master, has_default_route
 from pyvrrp.runtime.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.site.gateways import GatewayLikelihood, forwarded_versions, name_versions, read_forwarding, read_gateways
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.extensions.failover.new_master import NewMaster
+    from pyvrrp.extensions.local_services.port_survey import Survey
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.net import Address
@@ -39,6 +41,11 @@ class ForwardingOutcome(NamedTuple):
     """Sentences that say what was tested, and what was not."""
 
 
+def known_tracked_ports(survey: Survey | None, states: Iterable[InstanceSnapshot]) -> Collection[int] | None:
+    """The ports of the tracked programs of this master. None if a tracker fails: its program may then have none."""
+    return None if survey is None or any(state.failed_trackers for state in states) else survey.tracked_ports
+
+
 class ForwardingTest:
     """Its methods raise no error: what cannot be asked is not tested."""
 
@@ -49,23 +56,26 @@ class ForwardingTest:
         self._has_ports = any(vip.ports for vip in vips)
         self._versions: list[int] = []
         """The IP versions that this director forwards, unless it serves ports and shows no sign of a gateway."""
-        self._is_gateway = False
+        self.is_gateway = False
         self._with_default_route: set[int] = set()
 
-    async def ask_before(self, *, with_routes: bool = True) -> None:
-        """Find out what this director forwards for its clients. `with_routes`: also compare the default routes."""
+    async def ask_before(self, tracked_ports: Collection[int] | None, *, with_routes: bool = True) -> None:
+        """Find out what this director forwards for its clients.
+
+        `tracked_ports`: the result of `known_tracked_ports`. `with_routes`: also compare the default routes.
+        """
         read = cache(LinuxSysctls().read)
         settings = (read_forwarding(instance, read) for instance in self._instances)
         versions = sorted({version for found in settings for version in forwarded_versions(found)})
         if not versions:
             return
-        gateway = read_gateways(self._config)[self._instances[0].name]
-        self._is_gateway = gateway is GatewayLikelihood.YES
+        gateway = read_gateways(self._config, tracked_ports=tracked_ports)[self._instances[0].name]
+        self.is_gateway = gateway is GatewayLikelihood.YES
         # The ports of virtual servers show whether the new master forwards what they need.
         probed_from = GatewayLikelihood.MAYBE if self._config.virtual_servers else GatewayLikelihood.UNLIKELY
         if gateway >= probed_from or not self._has_ports:
             self._versions = versions
-        for version in self._versions if self._is_gateway and with_routes else ():
+        for version in self._versions if self.is_gateway and with_routes else ():
             if await _has_default_route(self._vips_of(version), self._config.vips):
                 self._with_default_route.add(version)
 
@@ -83,7 +93,7 @@ class ForwardingTest:
         pending, rounds = self._versions, 0
         while True:
             rounds += 1
-            is_last_round = rounds >= _MIN_ROUNDS and (loop.time() >= deadline or not self._is_gateway)
+            is_last_round = rounds >= _MIN_ROUNDS and (loop.time() >= deadline or not self.is_gateway)
             latest = await asyncio.gather(*(self._ask(version, macs) for version in pending))
             for version, answer in zip(pending, latest, strict=True):
                 answers[version] = _merge(answers[version], answer)
@@ -93,7 +103,7 @@ class ForwardingTest:
             awaits_report = master.will_report and lacks_report and loop.time() < report_deadline
             if not pending or (is_last_round and not awaits_report):
                 outcome = judge(answers, reports)
-                return outcome if self._is_gateway else _as_notice(outcome)
+                return outcome if self.is_gateway else _as_notice(outcome)
             await asyncio.sleep(_RETRY_SECONDS)
 
     async def _ask(self, version: int, macs: dict[Address, str]) -> HopAnswer:
@@ -140,8 +150,10 @@ def judge(answers: dict[int, HopAnswer], reports: dict[int, bool | None]) -> For
         elif report is False:
             failures.append(f"does not forward IPv{version} (check {_SYSCTLS[version]} there)")
         elif answer.was_asked and not answer.may_be_filtered:
-            cause = f"{_SYSCTLS[version]} is probably 0 there"
-            failures.append(f"does not forward IPv{version} (it ignored a probe with TTL 1, so {cause})")
+            causes = (
+                f"{_SYSCTLS[version]} is probably 0 there, or its firewall drops the probe to UDP port {PROBE_PORT}"
+            )
+            failures.append(f"does not forward IPv{version} (it ignored a probe with TTL 1: {causes})")
         else:
             untested.append(version)
     if failures:

@@ -7,53 +7,28 @@ A backup may switch forwarding on only when it takes over, with `run_unit` or a 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
-from pyvrrp.core.notes import Kind, Level
 from pyvrrp.errors import KernelError
-from pyvrrp.extensions.failover import command as failover
 from pyvrrp.extensions.local_services.port_survey import Survey
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.observe.failover_report import DEFAULT_TIMEOUT
-from pyvrrp.runtime.helper_process import shielded
 from pyvrrp.site.gateways import GatewayLikelihood, forwarded_versions, read_forwarding, read_gateways
-from pyvrrp.supervision.command_names import members_of
 from pyvrrp.time_units import seconds
 
 if TYPE_CHECKING:
+    from pyvrrp.extensions.failover.way_back import Failure
     from pyvrrp.extensions.running_daemon import Daemon
     from pyvrrp.model.vrrp import VrrpInstance
-    from pyvrrp.observe.codec import JSON
     from pyvrrp.observe.others import OtherDirector
 
 _SHORT_WAIT_SECONDS: Final = 2.0
 """How long a new master gets if nothing is going to switch forwarding on. Clients wait too."""
 _REPORT_SECONDS: Final = 8.0
 """How long the directors may need to connect again after the handover."""
-
-
-async def hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
-    """Run `pyvrrp failover`. The result has the key ``failure`` if the new master has failed the probe."""
-    running, name = daemon.running, str(arguments.get("name"))
-    names = members_of(running.config, name)
-    instances = [instance for instance in running.config.vrrp_instances if instance.name in names]
-    probe = None if arguments.get("force") is True else await GatewayProbe.prepare(daemon, name, instances)
-    if probe is None:
-        return await failover.run(running, arguments)
-
-    async def with_probe() -> JSON:
-        result = await failover.run(running, arguments)
-        assert isinstance(result, dict)
-        if result["outcome"] != failover.Outcome.TAKEN_OVER.value or (failure := await probe.run()) is None:
-            return result
-        outcome = failover.Outcome.RETURNED if failure.is_back else failover.Outcome.TAKEN_OVER
-        return {"outcome": outcome.value, "master": result["master"], "failure": failure.text}
-
-    result: JSON = await shielded(daemon.services.run_later(with_probe()))  # Ctrl-C must not leave the clients cut off
-    return result
 
 
 def is_in_doubt(instances: Sequence[VrrpInstance], others: Sequence[OtherDirector]) -> bool:
@@ -69,13 +44,6 @@ def is_in_doubt(instances: Sequence[VrrpInstance], others: Sequence[OtherDirecto
     return False
 
 
-class Failure(NamedTuple):
-    text: str
-    """``does not forward IPv4``."""
-    is_back: bool
-    """Whether this director is master again."""
-
-
 class GatewayProbe:
     def __init__(self, daemon: Daemon, name: str, instances: Sequence[VrrpInstance], survey: Survey | None) -> None:
         """Without a `survey`, only a report of the new master counts."""
@@ -89,36 +57,41 @@ class GatewayProbe:
         self._before = [state for state in daemon.running.workers.instances() if state.name in names]
 
     @classmethod
-    async def prepare(cls, daemon: Daemon, name: str, instances: Sequence[VrrpInstance]) -> GatewayProbe | None:
-        """Call this before the handover. Returns None unless this director is the master of a gateway, and in doubt."""
+    async def prepare(
+        cls, daemon: Daemon, name: str, instances: Sequence[VrrpInstance], survey: Survey | None = None
+    ) -> GatewayProbe | None:
+        """Call this before the handover. Returns None unless this director is the master of a gateway, and in doubt.
+
+        `survey`: that of the instances, if the caller has one.
+        """
         config, link = daemon.running.config, daemon.services.link
         if not is_in_doubt(instances, () if link is None else link.other_directors):
             return None
-        if read_gateways(config)[instances[0].name] is not GatewayLikelihood.YES:
+        if read_gateways(config, tracked_ports=())[instances[0].name] is not GatewayLikelihood.YES:
             return None
-        survey = None
-        with suppress(OSError, KernelError):
-            survey = await Survey.find(config, instances, [], is_test=False)
+        from pyvrrp.extensions.failover.forwarding import known_tracked_ports
+
+        if survey is None:
+            with suppress(OSError, KernelError):
+                survey = await Survey.find(config, instances, [], is_test=False)
         probe = cls(daemon, name, instances, survey)
-        await probe._test.ask_before(with_routes=False)  # a new master may need much longer to reach its provider
-        return probe if probe._before and all(state.is_master for state in probe._before) else None
+        # A new master may need much longer to reach its provider.
+        await probe._test.ask_before(known_tracked_ports(survey, probe._before), with_routes=False)
+        is_master = bool(probe._before) and all(state.is_master for state in probe._before)
+        return probe if is_master and probe._test.is_gateway else None
 
     async def run(self) -> Failure | None:
         """Call this when another director is master."""
         survey, began = self._survey, asyncio.get_running_loop().time()
         is_patient = survey is None or survey.may_start_late
         deadline = began + (seconds(DEFAULT_TIMEOUT) if is_patient else _SHORT_WAIT_SECONDS)
-        if survey is not None:
+        if survey is not None and not survey.master_macs:
             with suppress(OSError, KernelError):
                 await survey.ask_after()  # for the MAC addresses of the new master
         macs = {} if survey is None else survey.master_macs
         outcome = await self._test.ask_there(self._master, macs, deadline, max(deadline, began + _REPORT_SECONDS))
         if not outcome.failure:
             return None
-        from pyvrrp.extensions.failover.way_back import undo_failover
+        from pyvrrp.extensions.failover.way_back import take_back
 
-        text = f"pyvrrp failover has ended, and this director takes the VIPs back: the new master {outcome.failure}"
-        self._daemon.log(Level.WARNING, f"({self._name}) {text}")
-        self._daemon.history.note(Kind.TAKEOVER, self._name, text)
-        is_back = await undo_failover(self._daemon.running, self._name, self._instances, self._before)
-        return Failure(outcome.failure, is_back)
+        return await take_back(self._daemon, self._name, self._instances, self._before, outcome.failure)

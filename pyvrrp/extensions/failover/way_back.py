@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, handover_time
 from pyvrrp.extensions.failover import command as failover
@@ -18,6 +19,7 @@ from pyvrrp.supervision.reload.overrides import apply_failover, renamed_failover
 from pyvrrp.time_units import seconds
 
 if TYPE_CHECKING:
+    from pyvrrp.extensions.running_daemon import Daemon
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.observe.codec import JSON
     from pyvrrp.supervision.reload.running_config import RunningConfig
@@ -110,10 +112,23 @@ class _Undo:
         await self.has_ended.wait()
 
 
-async def undo_failover(
-    running: RunningConfig, name: str, instances: Sequence[VrrpInstance], before: Sequence[InstanceSnapshot]
-) -> bool:
-    """End `pyvrrp failover`, and take the VIPs back. Returns whether this director is master again."""
+class Failure(NamedTuple):
+    """A new master that serves no client."""
+
+    text: str
+    """``does not forward IPv4``."""
+    is_back: bool
+    """Whether this director is master again."""
+
+
+async def take_back(
+    daemon: Daemon, name: str, instances: Sequence[VrrpInstance], before: Sequence[InstanceSnapshot], failure: str
+) -> Failure:
+    """End `pyvrrp failover` because of this failure of the new master, and take the VIPs back."""
+    running = daemon.running
+    text = f"pyvrrp failover has ended, and this director takes the VIPs back: the new master {failure}"
+    daemon.log(Level.WARNING, f"({name}) {text}")
+    daemon.history.note(Kind.TAKEOVER, name, text)
     while running.test is not None:
         await running.test.end(f"{name} must take its addresses back")
     way_back = WayBack(running, instances)
@@ -125,7 +140,7 @@ async def undo_failover(
         running.test = None
         undo.has_ended.set()
     await running.reapply()
-    return result.is_back
+    return Failure(failure, result.is_back)
 
 
 def cannot_preempt(state: InstanceSnapshot) -> bool:

@@ -20,7 +20,7 @@ from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Membership
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.extensions.failover import command as failover
 from pyvrrp.extensions.failover import drain_command as failover_drain
-from pyvrrp.extensions.failover.forwarding import ForwardingTest
+from pyvrrp.extensions.failover.forwarding import ForwardingTest, known_tracked_ports
 from pyvrrp.extensions.failover.new_master import NewMaster
 from pyvrrp.extensions.failover.way_back import RETURN_SECONDS, WayBack, cannot_preempt, new_problem
 from pyvrrp.extensions.failover_test.checks import CallerSilentError, Check
@@ -246,7 +246,7 @@ class FailoverTest:
             self._gateway = GatewayTest(self._running.config, survey.vips)
             await self._gateway.ask_before()
             forwarding = ForwardingTest(self._running.config, self._instances, survey.vips)
-            await forwarding.ask_before()
+            await forwarding.ask_before(known_tracked_ports(survey, await self._states()))
             await self._ask_backups(survey)
             master = NewMaster(self._daemon.services.link, self._instances)
             if await self._hand_over():

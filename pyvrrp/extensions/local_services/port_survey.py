@@ -195,6 +195,8 @@ class _Found:
     may_start_late: bool = False
     untested_data: Sequence[str] = ()
     """The programs on this director that may keep data of their clients."""
+    tracked_ports: Collection[int] = ()
+    """The ports on which tracked programs listen."""
 
 
 @frozen
@@ -208,6 +210,7 @@ class _PortResult:
     reaction: Reaction | None
     unanswered: int
     is_partial: bool
+    is_reset: bool
 
 
 @frozen
@@ -236,6 +239,7 @@ class Survey:
         """Whether a takeover starts something that the service may need: a script, a unit, or a call of a cloud."""
         self.has_marks = ports.has_marks(config)
         self.untested_data = found.untested_data
+        self.tracked_ports = found.tracked_ports
         places = ((vip.address.ip, port) for vip in found.vips for port in vip.ports)
         self.observed: dict[VipPort, Observed] = {
             place: Observed(is_elsewhere=place in found.elsewhere, is_on_all_addresses=place in found.on_all_addresses)
@@ -454,6 +458,7 @@ def _probe(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> 
                 reply.reaction,
                 reply.unanswered,
                 reply.is_partial,
+                reply.is_reset,
             )
             for reply in answer.ports
         )
@@ -472,6 +477,7 @@ def _read_result(vip: Vip, result: _VipResult) -> VipAnswer:
             reply.reaction,
             reply.unanswered,
             reply.is_partial,
+            reply.is_reset,
         )
         for port, reply in zip(vip.ports, result.ports, strict=True)
     )
@@ -531,13 +537,14 @@ def _find_ports(
     found = [port for instance in instances for port in known[instance.name]]
     sockets = ports.ServiceSockets(config, listeners, read, own_addresses)
     targets = [target for instance in instances for target in sockets.targets(instance)]
+    tracked_ports = {listener.port for listener in sockets.tracked(targets)}
     vips: list[Vip] = []
     if named is not None:
         for instance in instances:
             places = ((address or vip.address, port) for address, port in named for vip in instance.addresses)
             vips += maker.vips(instance, places, is_here=True)
         served = _local_ports(vips, sockets) if named else found
-        return _Found(vips, untested_data=programs_with_untested_data(served, targets))
+        return _Found(vips, untested_data=programs_with_untested_data(served, targets), tracked_ports=tracked_ports)
     for instance in instances:
         # If its program is hidden, the port of a store can belong to a proxy.
         tried = (
@@ -550,6 +557,7 @@ def _find_ports(
         on_all_addresses={place_of(port) for port in found if port.is_on_all_addresses},
         untested_data=programs_with_untested_data(found, targets),
         is_guessed=is_guessed,
+        tracked_ports=tracked_ports,
     )
 
 

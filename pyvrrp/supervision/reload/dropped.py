@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 Dropped: TypeAlias = Mapping[str, frozenset[str]]
 """The messages of the errors that have removed each virtual server."""
 
+_POOL: Final = "virtual server"
 _VIP_LISTS: Final = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 _NO_ADDRESS: Final = r"(?i)[0-9]+|none|null|<nil>|<no"
 """What templates write after `real_server` for a server that has no address yet: at once its port, or such a word."""
@@ -46,7 +47,8 @@ def dropped_after_reload(earlier: Dropped, old: Loaded, new: Loaded) -> Dropped:
     """Return what is missing because of errors after `new` has replaced `old`. `earlier` is the previous result."""
     errors = {problem.message for problem in new.problems}
     dropped = {name: causes & errors for name, causes in earlier.items() if causes & errors}
-    return dropped | {name: frozenset({error.message}) for _, name, error in removals(old, new)}
+    pools = (removal for removal in removals(old, new) if removal.kind == _POOL)
+    return dropped | {name: frozenset({error.message}) for _, name, error in pools}
 
 
 def removals(old: Loaded, new: Loaded) -> list[Removal]:
@@ -70,7 +72,7 @@ def _lost_blocks(old: Config, new: Config, outline: Outline) -> list[Removal]:
     causes = [
         *(("instance", name, text.cause_for_instance(name)) for name in instances),
         *(("VIP", vip, text.cause_for_vip(vip, instance)) for vip, instance in vips.items()),
-        *(("virtual server", str(pool.key.endpoint or pool.key), text.cause_for_pool(pool, used)) for pool in pools),
+        *((_POOL, str(pool.key.endpoint or pool.key), text.cause_for_pool(pool, used)) for pool in pools),
     ]
     return [Removal(kind, name, error) for kind, name, cause in causes if (error := _choose(cause, text.hiding_error))]
 

@@ -252,7 +252,7 @@ class RunningConfig:
             return None
         from pyvrrp.supervision.reload.dropped import reload_refusal_for_removals
 
-        return reload_refusal_for_removals(self._loaded, new)
+        return reload_refusal_for_removals(self.from_files, new)
 
     # Reload
 

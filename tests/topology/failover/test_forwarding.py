@@ -69,17 +69,20 @@ def start(
     second: str | None = None,
     rules: list[str] | None = None,
     programs: tuple[str, str] = (OURS, OURS),
+    blocks: str = "",
 ) -> None:
-    """`first` and `second` are the further lines of the instance on each director."""
+    """`first` and `second` are the further lines of the instance on each director. `blocks` come before it."""
     for host in lab.hosts.values():
         host.set_sysctls(f"{FORWARD_4}=1", f"{FORWARD_6}=1")
         host.run_ip(f"route add default via {ROUTER}", "route add default via fe80::200 dev eth1")
         host.run_ip(f"address add fe80::{host.name}/64 dev eth0 nodad")
         for rule in rules or ():
             host.run("nft", rule)
-    lab.start("d1", programs[0], instance(priority=150, interval=CALM, more=first))
+    lab.start("d1", programs[0], blocks, instance(priority=150, interval=CALM, more=first))
     lab.until_master("d1")
-    lab.start("d2", programs[1], instance(priority=100, interval=CALM, more=first if second is None else second))
+    lab.start(
+        "d2", programs[1], blocks, instance(priority=100, interval=CALM, more=first if second is None else second)
+    )
     lab.until_backup("d2")
 
 
@@ -264,6 +267,20 @@ def test_a_plain_failover_returns_from_a_gateway_that_does_not_forward(
     assert status == 0, output
     assert lab.holders() == ["d2"]
     assert lab.daemons["d1"].instance("VI_1")["stats"]["become_master"] == state["stats"]["become_master"]
+
+
+@pytest.mark.parametrize("tracker_fails", [False, pytest.param(True, marks=pytest.mark.release)])
+def test_a_tracked_script_does_not_turn_the_probe_off(lab: Lab, run: Run, tracker_fails: bool) -> None:
+    """A tracker that fails may belong to a proxy that has ended, and whose backup need not forward."""
+    script = f"vrrp_script uplink {{\nscript /bin/{'false' if tracker_fails else 'true'}\nweight -10\n}}\n"
+    start(lab, f"nopreempt\ntrack_script {{\nuplink\n}}\n{TWO_SIDES}", blocks=script)
+    lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
+    priority = 140 if tracker_fails else 150
+    lab.until(lambda: lab.daemons["d1"].instance("VI_1")["effective_priority"] == priority, what="the script has run")
+    status, output = run(failover)
+    assert status == (0 if tracker_fails else 1), output
+    assert tracker_fails or "or its firewall drops the probe" in " ".join(output.split())
+    lab.until(lambda: lab.holders() == ["d2" if tracker_fails else "d1"], what="one director has the VIP")
 
 
 @pytest.mark.release

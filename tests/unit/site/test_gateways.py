@@ -20,11 +20,13 @@ PROCESS = "vrrp_track_process p {\nprocess haproxy\n}\n"
 POOL = "virtual_server 192.0.2.100 80 {\nlvs_method DR\nreal_server 192.0.2.5 80 {\n}\n}\n"
 
 
-def answer(text: str, *devices: str, sockets: str = "") -> GatewayLikelihood:
+def answer(
+    text: str, *devices: str, sockets: str = "", tracked_ports: tuple[int, ...] | None = None
+) -> GatewayLikelihood:
     """`sockets`: words such as tcp/0.0.0.0/80."""
     words = (socket.split("/") for socket in sockets.split())
     listeners = [Listener(protocol=kind, address=ip_address(address), port=int(port)) for kind, address, port in words]
-    return find_gateways(load(source(text)).config, devices, lambda: listeners)["VI_1"]
+    return find_gateways(load(source(text)).config, devices, lambda: listeners, tracked_ports)["VI_1"]
 
 
 @pytest.mark.parametrize(
@@ -69,6 +71,24 @@ def test_a_program_on_the_vips_may_be_a_proxy(
 ) -> None:
     assert answer(instance(more=TWO_SIDES), sockets=sockets) is alone
     assert answer(instance(more=TWO_SIDES), "wg0", sockets=sockets) is beside_a_vpn
+
+
+@pytest.mark.parametrize(
+    ("sockets", "tracked_ports", "on_a_healthy_master"),
+    [
+        pytest.param("tcp/0.0.0.0/22 udp/0.0.0.0/53", (), YES, id="the tracker pings the provider"),
+        pytest.param("udp/0.0.0.0/1194", (1194,), YES, id="a tracked VPN"),
+        pytest.param("tcp/0.0.0.0/443", (443,), MAYBE, id="a tracked proxy"),
+        pytest.param("tcp/0.0.0.0/443", (), MAYBE, id="a proxy with a script of its own"),
+        pytest.param("udp/0.0.0.0/53", (53,), MAYBE, id="a tracked name server"),
+    ],
+)
+def test_the_sockets_of_a_healthy_master_decide_instead_of_its_trackers(
+    sockets: str, tracked_ports: tuple[int, ...], on_a_healthy_master: GatewayLikelihood
+) -> None:
+    text = PROCESS + instance(more=TWO_SIDES + "\ntrack_process {\np\n}")
+    assert answer(text, sockets=sockets) is UNLIKELY
+    assert answer(text, sockets=sockets, tracked_ports=tracked_ports) is on_a_healthy_master
 
 
 def test_the_metrics_of_the_daemon_are_no_service() -> None:

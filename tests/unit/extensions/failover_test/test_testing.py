@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import math
-import selectors
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -29,6 +28,7 @@ from pyvrrp.reachability.next_hop import HopAnswer
 from pyvrrp.site.gateways import find_gateways
 from pyvrrp.site.vips import VipMaker
 from pyvrrp.time_units import SECOND
+from tests.instant_loop import InstantLoop
 from tests.topology.helpers.lab import VIP, instance
 from tests.unit.config.helpers.files import source
 from tests.unit.observe.helpers.example_status import MASTER, OTHER, READY
@@ -48,26 +48,6 @@ RUNS = OtherUnit(owner=READY.name, unit="vpn.service", is_well=True, text="runs"
 STARTS = replace(RUNS, text="starts", phase=UnitPhase.PENDING)
 STOPPED = replace(RUNS, text="is stopped", phase=UnitPhase.STOPPED)
 BROKEN = replace(RUNS, is_well=False, text="should run, but is failed", failures=1, phase=UnitPhase.FAILED)
-
-
-class SkippingSelector(selectors.DefaultSelector):
-    """It advances its own clock instead of waiting."""
-
-    now = 0.0
-
-    def select(self, timeout: float | None = None) -> list[Any]:
-        assert timeout is not None, "the test would wait for ever"
-        self.now += timeout + 0.001
-        return []
-
-
-class InstantLoop(asyncio.SelectorEventLoop):
-    def __init__(self) -> None:
-        self._clock = SkippingSelector()
-        super().__init__(self._clock)
-
-    def time(self) -> float:
-        return self._clock.now
 
 
 @dataclass
@@ -104,7 +84,7 @@ class FakeDirector:
     """The supervisor, its link, and the tests of the ports and of the gateway."""
 
     has_marks = is_guessed = False
-    partly_tested = limited = untested_data = sources = histories = ()
+    partly_tested = limited = untested_data = tracked_ports = sources = histories = ()
     extra_seconds = 0
 
     def __init__(self, site: FakeSite) -> None:

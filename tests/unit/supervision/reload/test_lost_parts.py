@@ -202,6 +202,7 @@ def refusal(*pairs: tuple[str, str], running: str = GOOD) -> str | None:
         (LAST, "inclde servers/*.conf\n", "real server 10.0.0.23:80"),
         (LAST, "~SEQ(i, 23, x) real_server 10.0.0.${i} 80 { }\n", "real server 10.0.0.23:80"),
         ("PING_CHECK { }", "PING_CHECK { } NEW_CHECK { }", "real server [fd00::22]:443"),
+        ("443 weight 2", "443 weight two", "real server [fd00::23]:443"),
         ("/bin/echo", "/missing", "MISC_CHECK of 10.0.0.22:80"),
         ('misc_path "/bin/echo ok"', "misc_path", "MISC_CHECK of 10.0.0.22:80"),
         ("path /ready", "paht /ready", "HTTP_GET of 10.0.0.22:80"),
@@ -217,6 +218,12 @@ def test_a_mistake_that_removes_a_part_is_refused(old: str, new: str, lost: str)
 def test_an_instance_with_a_new_name_is_the_same() -> None:
     found = refusal(("vrrp_instance web", "vrrp_instance shop"), ("auth_type PASS", "auth_type pass"))
     assert (found or "").startswith("a new error would remove the authentication of shop")
+
+
+def test_a_saved_server_for_which_no_check_fits_any_more_is_not_dropped() -> None:
+    script = "MISC_CHECK { misc_path /bin/true }"
+    found = refusal(("PING_CHECK { }", script), ("PING_CHECK { }", script))
+    assert (found or "").startswith("a new error would remove real server [fd00::23]:443")
 
 
 def with_space(word: str) -> str:
