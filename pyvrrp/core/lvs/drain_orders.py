@@ -33,6 +33,7 @@ NOT_PROVEN: Final = "no other server has passed its health checks yet"
 _STATE_WORDS: Final = {
     ServerState.DOWN: "is down",
     ServerState.DRAINED: "is drained",
+    ServerState.DOUBTED: "accepts no connections",
     ServerState.WEIGHTLESS: "has weight 0",
 }
 
@@ -90,11 +91,13 @@ class Pool:
     """The servers that count as up, although a check has no result yet, or is being retried."""
     is_suspended: bool = False
     """Whether `ha_suspend` has stopped its checks, so that their results may be old."""
+    doubted: frozenset[str] = frozenset()
+    """The servers that count as up, although their ports accept no connections."""
 
     def members(self) -> Members:
         """Its servers without their drains. While their health is unknown, all count as up."""
         up = self.servers if self.up is None else self.up
-        return Members(self.servers, self.weighted, up, fail_open=self.fail_open)
+        return Members(self.servers, self.weighted, up, fail_open=self.fail_open, doubted=self.doubted)
 
 
 class Protection(Enum):

@@ -12,12 +12,15 @@ UNPROVEN: Final = "?"
 """In the worker's report on health, this is before each server that is up without having passed all its checks."""
 UNCHECKED: Final = "+"
 """The same for each server that is down only because it has not passed its first checks yet."""
+DOUBTED: Final = "!"
+"""The same for each server that is up, although its port accepts no connections (`withholding`)."""
 
 
 class ServerState(StrEnum):
     USABLE = "usable"
     DOWN = "down"
     DRAINED = "drained"
+    DOUBTED = "accepting no connections"
     WEIGHTLESS = "with weight 0"
 
 
@@ -35,7 +38,15 @@ def parse_health(addresses: str, results: str) -> dict[str, bool]:
 class Members:
     """The real servers of one pool. A drain costs the same in a pool of any size."""
 
-    def __init__(self, servers: Iterable[str], weighted: Iterable[str], up: Iterable[str], *, fail_open: bool) -> None:
+    def __init__(
+        self,
+        servers: Iterable[str],
+        weighted: Iterable[str],
+        up: Iterable[str],
+        *,
+        fail_open: bool,
+        doubted: Iterable[str] = (),
+    ) -> None:
         """`weighted`: the servers whose weight is above 0. At first, none is drained."""
         self.servers = tuple(servers)
         self._weighted = frozenset(weighted)
@@ -45,23 +56,28 @@ class Members:
         self.available = set(self._weighted)
         """The servers that take new connections whenever they are up."""
         self._usable = self.available & self._up
+        self._doubted = frozenset(doubted)
+        self._trusted = self._usable - self._doubted
 
     @property
     def serving(self) -> set[str]:
-        """The servers that take new connections now. Do not change the set."""
-        return self.available if self._fails_open else self._usable
+        """The servers that take new connections now; doubted ones only if no other does. Do not change the set."""
+        return self.available if self._fails_open else self._trusted or self._usable
 
     def state_of(self, server: str) -> ServerState:
         if server in self.drained:
             return ServerState.DRAINED
         if server not in self._weighted:
             return ServerState.WEIGHTLESS
+        if server in self._doubted:
+            return ServerState.DOUBTED
         return ServerState.USABLE if server in self._up else ServerState.DOWN
 
     def drain(self, server: str) -> None:
         self.drained.add(server)
         self.available.discard(server)
         self._usable.discard(server)
+        self._trusted.discard(server)
 
     def undrain(self, server: str) -> None:
         self.drained.discard(server)
@@ -69,3 +85,5 @@ class Members:
             self.available.add(server)
             if server in self._up:
                 self._usable.add(server)
+                if server not in self._doubted:
+                    self._trusted.add(server)

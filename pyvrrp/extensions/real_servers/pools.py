@@ -9,7 +9,7 @@ from dataclasses import field
 from typing import TYPE_CHECKING
 
 from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
-from pyvrrp.core.lvs.serving import UNCHECKED, UNPROVEN, health_name, parse_health
+from pyvrrp.core.lvs.serving import DOUBTED, UNCHECKED, UNPROVEN, health_name, parse_health
 from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.real_servers.drains import saved
 from pyvrrp.extensions.real_servers.ftp_sessions import transfer_warnings
@@ -38,6 +38,8 @@ class Health:
     """See `Pool.unproven`."""
     unchecked: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """The servers that are down only because they have not passed their first checks yet."""
+    doubted: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """See `Pool.doubted`."""
     suspended: frozenset[str] = frozenset()
     """The pools whose checks `ha_suspend` has stopped, by their names in the log."""
     runs_checks: bool = True
@@ -61,6 +63,7 @@ class Health:
             sorry_server=None if virtual.sorry_server is None else str(virtual.sorry_server.endpoint),
             unproven=frozenset(() if is_suspended else self.unproven.get(name, ())),
             is_suspended=is_suspended,
+            doubted=frozenset(self.doubted.get(name, ())),
         )
 
     def _checks_set_weight(self, real: RealServer) -> bool:
@@ -79,7 +82,7 @@ async def read_health(running: RunningConfig) -> Health:
         return Health()
     report = json.loads(text)
     health = Health(suspended=frozenset(report.get("suspended", ())))
-    marked = {UNPROVEN: health.unproven, UNCHECKED: health.unchecked}
+    marked = {UNPROVEN: health.unproven, UNCHECKED: health.unchecked, DOUBTED: health.doubted}
     # A firewall mark has the same name for IPv4 and IPv6.
     for name, addresses, results, *remarks in report["virtual_servers"]:
         health.up[name].update(server for server, is_up in parse_health(addresses, results).items() if is_up)

@@ -18,7 +18,7 @@ from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table, has_full_service
 from pyvrrp.core.lvs.pool_health import health_of
-from pyvrrp.core.lvs.serving import UNCHECKED, UNPROVEN
+from pyvrrp.core.lvs.serving import DOUBTED, UNCHECKED, UNPROVEN
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, RealServerSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.core.lvs.virtual_server_status import (
@@ -129,10 +129,12 @@ def _virtual_servers(
 
 
 def _remarks(virtual: VirtualServerState) -> Iterator[str]:
-    """The real servers whose weight is 0, perhaps because of a check, and the `UNPROVEN` and `UNCHECKED` ones.
+    """The real servers whose weight is 0, perhaps because of a check, and the `DOUBTED`, `UNPROVEN`, `UNCHECKED` ones.
 
     Other directors do not get them.
     """
+    if virtual.withholding is not None:
+        yield from (f"{DOUBTED}{endpoint}" for endpoint in virtual.withholding.doubts)
     for endpoint, server in virtual.servers.items():
         if not server.weight:
             yield str(endpoint)

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
 from pyvrrp.core.lvs.messages import (
     AddressesChanged,
     CheckFinished,
@@ -243,6 +244,16 @@ def test_so_it_does_if_the_other_one_goes_down(options: dict[str, Any]) -> None:
     site = withheld(server(RS1), server(RS2, retry=0), **options)
     site.wrong_answers.add(RS2)
     assert site.weights_during(5) == {(0, 1), (1, 0)}
+
+
+def test_a_drain_does_not_count_a_server_in_doubt_as_one_that_remains() -> None:
+    def refusal(leaving: str, doubted: str) -> str | None:
+        servers = frozenset("ab")
+        known = Pool("P", frozenset("P"), ("a", "b"), servers, servers, doubted=frozenset(doubted))
+        return Drains({}, [known]).why_last(leaving, [known], Protection.KNOWN_LAST)
+
+    assert refusal("a", doubted="b") == "it is the last server of P that takes new connections: b accepts no connections"
+    assert refusal("b", doubted="b") is refusal("a", doubted="ab") is None
 
 
 def test_the_quorum_and_the_sorry_server_wait_for_the_retries() -> None:
