@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.checkers.connection import socket_address
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel.process.selinux import denial_hint
 from pyvrrp.kernel.sockets import bpf
 from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.model.endpoint import Endpoint
@@ -121,7 +122,10 @@ class SynSender:
 
 
 def _new_socket(options: ConnectOptions, kind: int, protocol: int = 0) -> socket.socket:
-    opened = socket.socket(family(options.target.address), kind | socket.SOCK_NONBLOCK, protocol)
+    try:
+        opened = socket.socket(family(options.target.address), kind | socket.SOCK_NONBLOCK, protocol)
+    except PermissionError as error:
+        raise OSError(f"a raw socket needs the capability CAP_NET_RAW{denial_hint()}") from error
     try:
         if options.fwmark:
             opened.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, options.fwmark)

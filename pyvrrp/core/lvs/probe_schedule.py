@@ -162,6 +162,8 @@ class ProbeSchedule:
         self._forget_probes(port, lost + 1)
         self._unanswered.pop(port, None)
         port.first_sent, port.last_gap, port.has_refused = port.last_sent, lost, not accepts
+        if lost and port.counts:
+            self._results += [ProbeResult(*user, PortState.LOST_ONE) for user in port.users]
         port.has_accepted = port.has_accepted or accepts
         if lost:
             port.losses = [time for time in port.losses if at - time < LOSS_PERIOD] + [at] * min(lost, SILENT_PROBES)

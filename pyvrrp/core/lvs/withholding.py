@@ -6,6 +6,7 @@ A server in doubt is *withheld*: it has weight 0 in IPVS, and nothing else chang
 
 - More than half of the serving servers are in doubt. So some server always keeps its weight.
 - It is silent, and no other server has answered since. This director may be cut off.
+- It is silent, and more than half of the servers are in doubt or have just lost a SYN. The whole pool is overloaded.
 - It drops some probes and answers others. It has a limit for each address, or is overloaded. Its probes pause, and
   until they resume only its checks decide.
 
@@ -43,6 +44,8 @@ from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 WITNESSES: Final = 3
 """The number of other servers that are asked whether this director reaches them."""
+LOSS_MEMORY: Final[Micros] = 3 * SECOND
+"""How long a server counts as overloaded after it has lost a SYN."""
 FIRST_PAUSE: Final[Micros] = MINUTE
 LONGEST_PAUSE: Final[Micros] = 24 * 60 * MINUTE
 PAUSE_FACTOR: Final = 4
@@ -124,6 +127,10 @@ class Withholding:
     doubts: dict[Endpoint, Doubt] = field(default_factory=dict)
     unconfirmed: dict[Endpoint, None] = field(default_factory=dict)
     """The silent servers in doubt for which no other server has answered yet."""
+    losing: dict[Endpoint, Micros] = field(default_factory=dict)
+    """Until when these servers count as overloaded."""
+    overloaded_until: Micros = 0
+    """Until when the whole pool does. So a large one is not counted again for each result."""
     has_majority: bool = False
     """More than half of the serving servers are in doubt."""
     withheld: dict[Endpoint, Micros] = field(default_factory=dict)
@@ -191,6 +198,8 @@ class Withholding:
         began = at - (schedule.took or 0)
         touched = [endpoint]
         if event.port is not None:
+            if event.port is PortState.SILENT:
+                self._notice_loss(endpoint, at + LOSS_MEMORY)
             if self._is_at_clients_port(schedule):
                 is_news = endpoint in self.probed and endpoint not in self.doubts
                 self._doubt(endpoint, event.port, event.error or "", at, changes)
@@ -202,7 +211,7 @@ class Withholding:
                 self._end_doubt(endpoint, at)
                 self._adjust_probes(endpoint, at, changes, again=True)
         elif event.error is None and schedule.endpoint is not None:
-            touched += self._confirm(began)
+            touched += self._confirm(began, at)
         return self._set_weights(touched, at, changes)
 
     def probed_ports(self, results: Iterable[ProbeResult], at: Micros) -> Changes:
@@ -212,7 +221,9 @@ class Withholding:
         for result in results:
             endpoint = result.server
             if result.state is PortState.REACHED:
-                touched += self._confirm(at)
+                touched += self._confirm(at, at)
+            elif result.state is PortState.LOST_ONE:
+                self._notice_loss(endpoint, at + LOSS_MEMORY)
             elif endpoint in self.probed:
                 touched.append(endpoint)
                 if result.state in (PortState.REFUSES, PortState.SILENT):
@@ -273,9 +284,20 @@ class Withholding:
     def _history(self, endpoint: Endpoint) -> History:
         return self.histories.setdefault(endpoint, History())
 
-    def _confirm(self, reached_at: Micros) -> list[Endpoint]:
-        """This director has reached another server at this time. Returns the servers whose silence counts now."""
-        if self.has_majority:
+    def _notice_loss(self, endpoint: Endpoint, until: Micros) -> None:
+        self.losing[endpoint] = max(until, self.losing.get(endpoint, 0))
+
+    def _is_overloaded(self, at: Micros) -> bool:
+        if at >= self.overloaded_until:
+            self.losing = {endpoint: until for endpoint, until in self.losing.items() if until > at}
+            calm = len(self.trusted) - sum(endpoint in self.trusted for endpoint in self.losing)
+            if 2 * calm < len(self.trusted) + len(self.doubts):
+                self.overloaded_until = at + SECOND // 2
+        return at < self.overloaded_until
+
+    def _confirm(self, reached_at: Micros, at: Micros) -> list[Endpoint]:
+        """This director has reached another server at `reached_at`. Returns the servers whose silence counts now."""
+        if not self.unconfirmed or self.has_majority or self._is_overloaded(at):
             return []
         confirmed = [endpoint for endpoint in self.unconfirmed if self.doubts[endpoint].since <= reached_at]
         for endpoint in confirmed:
@@ -346,6 +368,7 @@ class Withholding:
         if (last := history.pause) is not None and at < last.until + CALM:
             length = max(length, min(LONGEST_PAUSE, PAUSE_FACTOR * last.length))
         history.pause = Pause(at + length, length)
+        self._notice_loss(endpoint, at + FIRST_PAUSE)
         self.paused[endpoint] = at + length
         self.next_resume = min(at + length, self.next_resume or at + length)
         cause = f"{why}. It may limit the connections of each address, or be overloaded. Its health checks continue"

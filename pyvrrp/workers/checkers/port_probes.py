@@ -7,6 +7,7 @@ import os
 from collections.abc import Callable
 from typing import Final
 
+from pyvrrp.checkers.connection import NETWORK_REASONS
 from pyvrrp.checkers.syn import SynSender
 from pyvrrp.core.lvs.messages import PortsProbed, ProbeOnce, StartProbes, StopProbes
 from pyvrrp.core.lvs.probe_schedule import SOURCE_PORTS, Probe, ProbeSchedule
@@ -74,8 +75,9 @@ class PortProbes:
             self._schedule.not_sent(probe)
             if at >= self._next_warning:
                 self._next_warning = at + _WARNING_INTERVAL
-                effect = "so it gets new clients until its health checks take it down"
-                self._log(Level.WARNING, f"cannot probe {probe.options.target}, {effect}: {reason_of(error)}")
+                effect = "so only its health checks can take it out of the pool"
+                reason = NETWORK_REASONS.get(error.errno or 0) or reason_of(error)
+                self._log(Level.WARNING, f"cannot probe {probe.options.target}, {effect}: {reason}")
 
     def _set_timer(self, due: Micros | None) -> None:
         if due == self._timer_due:

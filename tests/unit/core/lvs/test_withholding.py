@@ -206,7 +206,9 @@ def test_a_server_that_has_died_during_the_cut_is_withheld_after_it() -> None:
     site.ports.update(dict.fromkeys((RS1, RS2, RS3), silent))
     site.run(3)
     site.ports.update(dict.fromkeys((RS1, RS2), accepting))
-    assert site.run(5, lambda: site.weights == [1, 1, 0]) < 1.3
+    assert site.run(9, lambda: site.weights == [1, 1, 0]) < 5, (
+        "until then, the lost probes of the others look like overload"
+    )
 
 
 @pytest.mark.parametrize("round_trip", [1_000, 150_000, 450_000])
@@ -217,6 +219,16 @@ def test_a_director_that_stalls_withholds_nobody(round_trip: int) -> None:
         site.stall(stall)
         site.run(0.25)
     assert site.logged("new clients") == site.logged("no probes") == []
+
+
+def test_no_silence_counts_while_the_other_servers_lose_probes_too() -> None:
+    site = running(pool(redispatch=True))
+    site.ports[RS1] = silent
+    first = len(site.probed(RS2))
+    site.ports[RS2] = lambda at: True if (len(site.probed(RS2)) - first) % 10 != 2 else None
+    assert site.weights_during(6) == {(1, 1, 1)}
+    site.ports[RS2] = accepting
+    assert site.run(5, lambda: site.weights == [0, 1, 1]) < 5
 
 
 def test_a_probe_that_cannot_leave_ends_the_doubt() -> None:
@@ -252,7 +264,9 @@ def test_a_drain_does_not_count_a_server_in_doubt_as_one_that_remains() -> None:
         known = Pool("P", frozenset("P"), ("a", "b"), servers, servers, doubted=frozenset(doubted))
         return Drains({}, [known]).why_last(leaving, [known], Protection.KNOWN_LAST)
 
-    assert refusal("a", doubted="b") == "it is the last server of P that takes new connections: b accepts no connections"
+    assert (
+        refusal("a", doubted="b") == "it is the last server of P that takes new connections: b accepts no connections"
+    )
     assert refusal("b", doubted="b") is refusal("a", doubted="ab") is None
 
 
