@@ -14,7 +14,7 @@ import pytest
 
 from tests.kernel.helpers.init_bed import InitBed
 from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, Connection, pool, private, virtual
-from tests.topology.helpers.daemons import BIN
+from tests.topology.helpers.daemons import pyvrrp
 from tests.topology.helpers.net import inside
 from tests.waiting import stretched
 
@@ -100,10 +100,12 @@ def test_redispatch_with_failures_of_the_servers_and_of_the_director(bed: InitBe
             client.settimeout(stretched(20))
         assert {Connection(client).ask() for client in clients} == {"rs2", "rs3"}, "repeated SYNs go to the others"
 
-    status, said = bed.command("d1", "drain", private("rs2"), private("rs3"))
-    assert status
-    assert f"{private('rs1')}:{PORT} accepts no connections" in said
-    assert not any(server["drained"] for server in shown(bed).values())
+    assert not pyvrrp("drain", private("rs2"), "--socket", daemon.socket).returncode
+    done = pyvrrp("drain", private("rs3"), "--socket", daemon.socket)
+    assert done.returncode
+    assert f"{private('rs1')}:{PORT} accepts no connections" in " ".join(done.stderr.split())
+    assert bed.in_use() == {"rs3"}
+    assert not pyvrrp("undrain", private("rs2"), "--socket", daemon.socket).returncode
 
     worker = daemon.worker_pids()["checkers"]
     os.kill(worker, signal.SIGKILL)
