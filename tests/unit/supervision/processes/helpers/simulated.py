@@ -596,7 +596,7 @@ class Machine:
         self.note(self.ended)
         self.jobs.cancel()
         file = str(self.directory / "kept")
-        await self.workers.leave(file)
+        await self.workers.leave(file, lambda: None)
         await self.workers.stop()
         self._end_program()
         await asyncio.sleep(0.5)
