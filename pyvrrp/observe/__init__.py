@@ -10,6 +10,7 @@
 | **pyvrrp show** | |
 | the whole output; tables for 80 columns | `views`, `layout` |
 | its first sentences; those about VIPs and about pools | `summary`, `summary_vrrp`, `summary_lvs` |
+| the checks that only keep their last results | `kept_results` |
 | the rule for OK, warning and critical | `verdicts` |
 | the tables of instances and of virtual servers | `view_vrrp`, `view_lvs` |
 | the tables of BFD sessions and of announced addresses | `view_bfd`, `view_announcements` |

@@ -85,6 +85,7 @@ def test_full_conntrack_tables_cause_no_split_brain(lab: Lab, version: int, unic
     lab.until_logged("d2", "the conntrack table has room again")
 
 
+@pytest.mark.release
 def test_an_instance_that_a_reload_adds_at_a_peak_has_one_master(lab: Lab) -> None:
     for host in lab.hosts.values():
         track_connections(host)
@@ -176,6 +177,37 @@ def test_a_check_that_never_left_is_no_verdict(lab: Lab, table: str, sysctl: str
         outcomes = run_checks(director, lab.address("d2"), 80)
     assert [type(outcome) for outcome in outcomes] == 6 * [CannotCheck]
     assert all(sysctl in str(outcome) for outcome in outcomes)
+
+
+@pytest.mark.parametrize("address", ["127.0.0.1", pytest.param("::1", marks=pytest.mark.release)])
+def test_a_local_port_on_which_nobody_listens_fails_although_no_check_leaves(lab: Lab, address: str) -> None:
+    """IPVS serves one port, as for a container, a program the next one, and nobody the last one."""
+    director, family = lab.hosts["d1"], socket.AF_INET6 if ":" in address else socket.AF_INET
+    track_connections(director)
+    for option in ("-t", "-u"):
+        director.run("ipvsadm", "-A", option, str(Endpoint(ip_address(address), 80)), "-s", "rr")
+    with FullTables() as tables:
+        with inside(director.namespace):
+            tables.enter_context(socket.create_server((address, 81), family=family))
+            tables.enter_context(socket.socket(family, socket.SOCK_DGRAM)).bind((address, 81))
+        tables.fill_conntrack(director)
+        for port, expected in ((80, CannotCheck), (81, CannotCheck), (82, CheckFailed)):
+            early, late, ping, dns, udp, script = map(type, run_checks(director, address, port))
+            assert [early, late, dns, udp, script] == 5 * [expected], port
+            assert ping is CannotCheck
+
+
+def test_a_tcp_check_without_a_free_port_fails_only_for_a_closed_local_port(lab: Lab) -> None:
+    director = lab.hosts["d1"]
+    director.set_sysctls("net.ipv4.ip_local_port_range=40000 40000")
+
+    def run(address: str, port: int) -> type:
+        connect = ConnectOptions(target=Endpoint(ip_address(address), port))
+        return type(asyncio.run(run_check(TcpCheck(timing=CheckTiming(), connect=connect), None)))
+
+    with inside(director.namespace), socket.create_server(("", 40000)), socket.create_server(("", 80)):
+        assert run(lab.address("d1"), 80) is run(lab.address("d2"), 81) is CannotCheck
+        assert run(lab.address("d1"), 81) is CheckFailed
 
 
 def test_a_udp_check_without_a_free_port_is_no_verdict(lab: Lab) -> None:
@@ -270,7 +302,7 @@ def test_a_script_without_a_free_port_is_no_verdict(lab: Lab, message: str) -> N
         return asyncio.run(run_check(checker, lambda command: spawn(command.words, None, listen=True)))
 
     with inside(director.namespace):
-        with socket.create_server(("", 40000)):
+        with socket.create_server(("", 40000)), socket.create_server(("", 8008)):
             assert isinstance(run(message), CannotCheck)
             assert isinstance(run("the database is read-only"), CheckFailed)
         assert isinstance(run(message), CheckFailed)
@@ -284,6 +316,7 @@ def test_only_a_script_whose_connection_cannot_leave_keeps_its_result(lab: Lab) 
     director, flag = lab.hosts["d1"], lab.directory / "peak"
     commands = {
         "timeout": "exec 3<>/dev/tcp/127.0.0.1/7000",
+        "dead": "exec 3<>/dev/tcp/127.0.0.1/7002",
         "own_timeout": "curl -sm 1.5 127.0.0.1:7000",
         "hangs": "sleep 60",
         "fails": "false",
@@ -299,16 +332,26 @@ def test_only_a_script_whose_connection_cannot_leave_keeps_its_result(lab: Lab) 
     track_connections(director)
     lab.start("d1", OURS, text)
     states = lab.daemons["d1"].states
-    lab.until(lambda: list(states().values()) == 4 * ["MASTER"], what="all are MASTER")
+    lab.until(lambda: list(states().values()) == 5 * ["MASTER"], what="all are MASTER")
     with FullTables() as tables:
         tables.fill_conntrack(director)
         with inside(director.namespace):  # another program of the same user is no excuse
+            for port in (7000, 7001):
+                tables.enter_context(socket.create_server(("127.0.0.1", port)))
             stranger = tables.enter_context(socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
         stranger.setsockopt(socket.IPPROTO_TCP, socket.TCP_SYNCNT, 100)
         stranger.connect_ex(("127.0.0.1", 7001))
         flag.touch()
         for name in ("timeout", "own_timeout"):
             lab.until_logged("d1", f"Script `{name}`: the conntrack table of this machine is full")
-        lab.until(lambda: states()["hangs"] == states()["fails"] == "FAULT", what="the others count")
+        lab.until(
+            lambda: states()["hangs"] == states()["fails"] == states()["dead"] == "FAULT", what="the others count"
+        )
         assert states()["timeout"] == states()["own_timeout"] == "MASTER"
         lab.until_logged("d1", "cannot be checked: the conntrack table of this machine is full")
+
+        def kept() -> set[str]:
+            status = lab.daemons["d1"].show()
+            return {one["name"] for part in ("vrrp", "lvs") for one in status[part]["kept_results"]}
+
+        lab.until(lambda: kept() == {"timeout", "own_timeout", "192.0.2.2:80"}, what="the status names the kept ones")

@@ -74,3 +74,20 @@ tests:
               summary: "The table conntrack of a has reached 80 % of its limit"
               description: "At the limit, new clients fail. `pyvrrp doctor` shows how to raise net.netfilter.nf_conntrack_max."
       - {eval_time: 21m, alertname: KernelTableNearlyFull}
+  - name: a script and a health check only keep their last results, for the same cause
+    interval: 1m
+    input_series:
+      - series: 'pyvrrp_check_result_kept{instance="a", kind="vrrp_script", name="web", cause="no port is free"}'
+        values: "_x5 1x5 stale"
+      - series: 'pyvrrp_check_result_kept{instance="a", kind="TCP_CHECK", name="10.0.0.2:80", cause="no port is free"}'
+        values: "_x5 1x5 stale"
+    alert_rule_test:
+      - {eval_time: 5m, alertname: CheckResultOnlyKept}
+      - eval_time: 7m
+        alertname: CheckResultOnlyKept
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, cause: no port is free}
+            exp_annotations:
+              summary: "Checks on a get no new results: no port is free"
+              description: "Their last results count, even if a service is dead. `pyvrrp show` names the checks."
+      - {eval_time: 12m, alertname: CheckResultOnlyKept}

@@ -17,6 +17,7 @@ from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Stats, TrackerSnapshot, 
 from pyvrrp.model.tracked_pools import Health
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.counter_names import COUNTER_NAMES
+from pyvrrp.observe.kept_results import kept_results
 from pyvrrp.observe.others import has_master, may_be_cut_off
 from pyvrrp.observe.role_scripts import RoleScripts
 from pyvrrp.observe.status import Status
@@ -141,6 +142,8 @@ def daemon_families(status: Status | None) -> Iterator[Family]:
     yield Family("pyvrrp_kernel_table_entries", "Entries in the conntrack table or a neighbor table", entries)
     limits = [(table.limit, own) for table, own in tables]
     yield Family("pyvrrp_kernel_table_limit", "The number of entries at which the kernel drops packets", limits)
+    kept = [(1, labels(kind=one.kind, name=one.name, cause=one.cause)) for one in kept_results(status, status)]
+    yield Family("pyvrrp_check_result_kept", "1 if this script or health check only keeps its last result", kept)
 
 
 def bfd_families(bfd: BfdSnapshot) -> Iterator[Family]:

@@ -1,1 +1,1 @@
-"""nftables and conntrack. How full the conntrack and neighbor tables are, and advertisements despite that."""
+"""nftables, DNAT and conntrack. How full the conntrack and neighbor tables are, and advertisements despite that."""

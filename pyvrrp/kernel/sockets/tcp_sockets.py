@@ -67,6 +67,7 @@ class Connecting(NamedTuple):
     inode: int
     source: Address
     server: Address
+    port: int
     device: int
     """0 for any."""
     info: bytes
@@ -80,8 +81,9 @@ def read_connecting() -> Iterator[Connecting]:
             device, user, inode = _OWNER.unpack_from(body)
             family, _, _, socket_id, _ = _ANSWER.unpack_from(body)
             size = 4 if family == socket.AF_INET else 16
-            source, server = (ip_address(end[:size].removeprefix(_IPV4_MAPPED)) for end in _ID.unpack(socket_id)[2:])
-            yield Connecting(user, inode, source, server, device, info)
+            _, port, *ends = _ID.unpack(socket_id)
+            source, server = (ip_address(end[:size].removeprefix(_IPV4_MAPPED)) for end in ends)
+            yield Connecting(user, inode, source, server, port, device, info)
 
 
 def read_tcp_sockets(addresses: Collection[Address], *, with_closed: bool = False) -> list[TcpSocket]:

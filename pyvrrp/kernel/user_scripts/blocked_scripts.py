@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import socket
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
+from ipaddress import ip_address
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -22,12 +24,15 @@ if TYPE_CHECKING:
 
 _SHARED_FOR: Final = 100 * MILLISECOND
 """Scripts share a reading for so long, because the kernel searches all its sockets for it."""
+_SERVER: Final = r"(localhost|\d+\.\d+\.\d+\.\d+|[0-9a-f]*:[0-9a-f:]*:[0-9a-f]+)[]\"'),]*(?::|/| port )(\d+)\b"
+"""How clients name an address and a port in their errors, such as ``127.0.0.1:6379`` or ``"::1", port 5432``."""
 
 
 def find_obstacle(pid: int) -> str | None:
     """Return why a connection of this process, or of its children, cannot leave. None if there is no such one.
 
-    A full table alone is no excuse: the script may wait for a server that hangs, or that has no power.
+    A full table alone is no excuse: the script may wait for a server that hangs, or that has no power. Or
+    for a port of this machine on which nobody listens.
     """
     if not (stopped := _stopped_connections(monotonic() // _SHARED_FOR)):
         return None
@@ -42,9 +47,11 @@ def find_obstacle(pid: int) -> str | None:
     else:
         own = [(connection, reason) for connection, reason in stopped if f"socket:[{connection.inode}]" in sockets]
     from pyvrrp.kernel.devices.silent_neighbors import is_silent
+    from pyvrrp.kernel.sockets.closed_ports import is_closed
 
-    for (source, server, device), reason in {(one.source, one.server, one.device): why for one, why in own}.items():
-        if not is_silent(server, source=source, device=device):
+    reasons = {(one.source, one.server, one.port, one.device): why for one, why in own}
+    for (source, server, port, device), reason in reasons.items():
+        if not is_closed("tcp", server, port, device) and not is_silent(server, source=source, device=device):
             return reason
     return None
 
@@ -56,12 +63,25 @@ def explain_refusal() -> str | None:
     return None
 
 
-def explain_missing_port() -> str | None:
-    """Return the reason if no new TCP connection gets a local port."""
+def explain_missing_port(message: str) -> str | None:
+    """Return the reason if no TCP connection gets a local port, unless the script's message names a closed port."""
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as probe:
-        if probe.connect_ex(("127.0.0.1", 0)) == errno.EADDRNOTAVAIL:  # nothing can listen on port 0
+        has_no_port = probe.connect_ex(("127.0.0.1", 0)) == errno.EADDRNOTAVAIL  # nothing can listen on port 0
+        if has_no_port and not _names_closed_port(message):
             return "this machine has no free TCP port (widen the sysctl net.ipv4.ip_local_port_range)"
     return None
+
+
+def _names_closed_port(message: str) -> bool:
+    from pyvrrp.kernel.sockets.closed_ports import LOCALHOST, is_closed
+
+    if (found := re.search(_SERVER, message)) is None:
+        return False
+    try:
+        address = LOCALHOST[0] if found[1] == "localhost" else ip_address(found[1])
+    except ValueError:
+        return False
+    return is_closed("tcp", address, int(found[2]))
 
 
 @lru_cache(maxsize=1)

@@ -85,6 +85,8 @@ _NOT_PERMITTED: Final = (": sendmsg: Operation not permitted", ": sendto: Operat
 """How the message of ping ends if conntrack or the firewall drops its packet."""
 _MAYBE_NO_PORT: Final = ("Cannot assign requested address", "' (99)", "curl: (7) ")
 """What psql and many others, the client of MySQL, and curl say if they get no local port."""
+_WEB_CLIENTS: Final = ("curl: ", "wget: ", "Connecting to ", "failed: ")
+"""How the errors of curl, of BusyBox's wget, and of GNU wget begin."""
 
 
 class Process:
@@ -146,8 +148,11 @@ class Process:
             self._next_look.cancel()
             self._next_look = None
 
-    def local_cause(self) -> str | None:
-        """What this machine lacked for a watched script, if its failure says nothing about a server."""
+    def local_cause(self, *, is_tracked: bool = False) -> str | None:
+        """What this machine lacked for a watched script, if its failure says nothing about a server.
+
+        `is_tracked`: it checks this director. A web server or proxy here needs free ports itself, unlike a database.
+        """
         line, obstacle = self.last_error_line, self._obstacles[0] or self._obstacles[1]
         if line.startswith(f"{self.program}: ") and line.endswith(_CANNOT_FORK):
             return f"its shell cannot start a process ({line})"
@@ -155,10 +160,10 @@ class Process:
             from pyvrrp.kernel.user_scripts.blocked_scripts import explain_refusal
 
             return explain_refusal()
-        if any(words in line for words in _MAYBE_NO_PORT):
+        if any(words in line for words in _MAYBE_NO_PORT) and not (is_tracked and line.startswith(_WEB_CLIENTS)):
             from pyvrrp.kernel.user_scripts.blocked_scripts import explain_missing_port
 
-            return explain_missing_port() or obstacle
+            return explain_missing_port(line) or obstacle
         return obstacle
 
     def fileno(self) -> int:

@@ -372,7 +372,7 @@ class VrrpRole(Role[VrrpSnapshot]):
             snapshot = replace(snapshot, devices=self._devices.vmacs.snapshot())
         instances: Iterator[InstanceSnapshot] = map(self._performer.with_sending, self._router.instances())
         if self._trackers is not None:
-            snapshot = replace(snapshot, trackers=self._trackers.snapshot())
+            snapshot = replace(snapshot, trackers=self._trackers.snapshot(), kept_results=self._trackers.kept_results())
             instances = self._trackers.with_replicas(instances, snapshot.trackers)
         return snapshot, instances
 

@@ -26,6 +26,7 @@ from pyvrrp.workers.vrrp.replicas import find_replica_checks, mark_replicas
 if TYPE_CHECKING:
     from socket import socket
 
+    from pyvrrp.core.kept_results import KeptResult
     from pyvrrp.kernel.process.processlist import ProcessEvents
     from pyvrrp.kernel.user_scripts.processes import Process
     from pyvrrp.model.scripts import Command, VrrpScript
@@ -156,6 +157,9 @@ class Trackers:
                 add(Tracker.BFD, name, "coming up" if up is None else TRACKER_STATES[Tracker.BFD][up], detail)
                 found[-1] = replace(found[-1], is_pending=up is None or detail == NOT_UP)
         return tuple(found)
+
+    def kept_results(self) -> tuple[KeptResult, ...]:
+        return () if self._scripts is None else self._scripts.kept_results()
 
     def with_replicas(
         self, instances: Iterator[InstanceSnapshot], results: Iterable[TrackerSnapshot]

@@ -22,17 +22,17 @@ order_frame(Start(options, None, config, None))
 """
 WORKER = "from pyvrrp.workers.worker import load; load('{}')"
 LIMITS = {
-    "supervisor": (SUPERVISOR, 195, 166),
-    "vrrp": (WORKER.format("vrrp"), 124, 152),
-    "checkers": (WORKER.format("checkers"), 109, 154),
+    "supervisor": (SUPERVISOR, 198, 166),
+    "vrrp": (WORKER.format("vrrp"), 125, 152),
+    "checkers": (WORKER.format("checkers"), 112, 154),
     "bfd": (WORKER.format("bfd"), 69, 153),
     "starter": ("import pyvrrp.kernel.user_scripts.starter", 7, 36),
     "connections": ("import pyvrrp.extensions.keep_connections.program", 123, 159),
     "neighborhood": ("import pyvrrp.extensions.split_brain.neighborhood", 44, 85),
-    "cloud": ("import pyvrrp.extensions.cloud.program", 103, 161),
+    "cloud": ("import pyvrrp.extensions.cloud.program", 104, 161),
     "units": ("import pyvrrp.extensions.run_unit.program", 66, 194),
-    "snmp": ("import pyvrrp.exporters.snmp.agent", 93, 151),
-    "web": ("import pyvrrp.exporters.web.program", 94, 158),
+    "snmp": ("import pyvrrp.exporters.snmp.agent", 95, 151),
+    "web": ("import pyvrrp.exporters.web.program", 97, 158),
     "mail": ("import pyvrrp.notify.smtp", 21, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
@@ -91,5 +91,6 @@ def test_the_first_status_needs_no_module_from_the_disk(tmp_path) -> None:
 def test_a_full_table_needs_no_module_from_the_disk(tmp_path) -> None:
     late = "import pyvrrp.kernel.netfilter.bypass, pyvrrp.kernel.user_scripts.blocked_scripts"
     late += ", pyvrrp.kernel.sockets.tcp_sockets, pyvrrp.kernel.devices.silent_neighbors"
+    late += ", pyvrrp.kernel.sockets.closed_ports"
     code = f"{WORKER.format('vrrp')}\nbefore = set(sys.modules)\n{late}"
     assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()

@@ -46,6 +46,7 @@ _TABLE: Final = {
     ),
     "InstanceTracker": "kind name failure",
     "InternetSnapshot": "instance device address router problem",
+    "KeptResult": "kind name bindto",
     "LostPools": "instance state failover_name virtual_servers",
     "LvsSnapshot": "ipvs_problem disabled_forwarding suspended",
     "MissingForwarding": "instance sysctl gateway",

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
+from pyvrrp.core.kept_results import KeptResult
 from pyvrrp.core.notes import Level, Log
 from pyvrrp.core.tracking.script import KILL_DELAY, EndScript, RunScript, ScriptMachine
 from pyvrrp.model.scripts import Command, VrrpScript
@@ -104,17 +107,33 @@ def test_a_script_that_cannot_be_started_has_failed() -> None:
     assert script.is_up is False
 
 
+@pytest.mark.parametrize("fall", [1, 3])
+def test_a_result_that_is_kept_for_longer_than_fall_is_reported(fall: int) -> None:
+    script = ScriptMachine(replace(machine().config, fall=fall))
+    script.assume(True)
+    for second in range(1, fall + 2):
+        assert script.kept_result is None
+        script.postponed(second * SECOND, f"cause {second}")
+    assert script.kept_result == KeptResult(kind="vrrp_script", name="chk", cause=f"cause {fall + 1}", since=SECOND)
+    reloaded = ScriptMachine(script.config)
+    reloaded.adopt(script)
+    assert reloaded.kept_result == script.kept_result
+    script.finished(9 * SECOND, 0)
+    script.postponed(10 * SECOND, "another peak")
+    assert script.kept_result is None
+
+
 def test_without_room_for_a_process_the_last_result_stays() -> None:
     script = machine()
     script.start(0)
     script.finished(1, 0)
     script.due(SECOND)
     reason = "cannot run /bin/check: Too many open files"
-    said = script.postponed(reason)
+    said = script.postponed(SECOND, reason)
     assert said == [Log(Level.WARNING, f"Script `chk`: {reason}. Its last result counts until it can run again")]
     assert (script.is_up, script.running) == (True, False)
     assert RunScript(script.config) in script.due(2 * SECOND), "it is tried again"
-    assert script.postponed(reason) == []
+    assert script.postponed(2 * SECOND, reason) == []
     script.due(3 * SECOND)
     script.finished(3 * SECOND, 1)
     assert script.is_up is False

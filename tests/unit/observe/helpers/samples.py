@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from pyvrrp.core.kept_results import KeptResult
 from pyvrrp.core.notes import Histogram
 from pyvrrp.core.vrrp.snapshot import (
     DEVICE_FAULTS,
@@ -67,6 +68,8 @@ def complete_text() -> str:
     status = replace(status, other_directors=(replica,))
     status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
     status = replace(status, kernel_tables=(TableSnapshot("conntrack", 100, 512, "net.netfilter.nf_conntrack_max"),))
+    kept = KeptResult(kind="vrrp_script", name="alive", cause="no port is free", since=0)
+    status = replace(status, vrrp=replace(status.vrrp, kept_results=(kept,)))
     return metrics_text(status, openmetrics=False).decode()
 
 
