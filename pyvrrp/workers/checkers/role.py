@@ -134,6 +134,7 @@ class CheckersRole(Role[LvsSnapshot]):
         self._unanswered = UnansweredClients(self._uses_nat, self._probes.read)
         self._port_probes: PortProbes | None = None
         """Only with `redispatch`, or after a check has failed to connect."""
+        self._probe_actions: deque[StartProbes | StopProbes | ProbeOnce] = deque()
         self._silent_pools: SilentPools | None = None
         """Only with `fail_open`."""
         self._timer: asyncio.TimerHandle | None = None
@@ -476,7 +477,9 @@ class CheckersRole(Role[LvsSnapshot]):
             for action in self._handle(events.popleft()):
                 if (outcome := self._perform(action)) is not None:
                     events.append(outcome)
-        # The IPVS table is changed first. Log, scripts and mail come after it.
+        # The IPVS table is changed first. Probes, log, scripts and mail come after it.
+        while self._probe_actions:
+            self._get_port_probes().perform(self._probe_actions.popleft())
         reports, self._reports = self._reports, []
         for report in reports:
             self._report(report)
@@ -541,7 +544,7 @@ class CheckersRole(Role[LvsSnapshot]):
             case CancelCheck(number):
                 self._runner.cancel(number)
             case StartProbes() | StopProbes() | ProbeOnce():
-                self._get_port_probes().perform(action)
+                self._probe_actions.append(action)
             case ReportWithheld():
                 self._worker.state_changed()
             case ReadTable(keys):

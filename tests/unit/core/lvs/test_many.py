@@ -13,6 +13,7 @@ from pyvrrp.core.lvs.messages import (
     AddressesChanged,
     CheckFinished,
     IpvsRefused,
+    PortState,
     Refusal,
     StartCheck,
     StopRequested,
@@ -73,7 +74,9 @@ LISTS: dict[str, Callable[[int], Config]] = {
     "real_server with inhibit_on_failure": lambda n: config(virtual_server(*servers(n, inhibit_on_failure=True))),
     "real_server and a sorry server": lambda n: config(virtual_server(*servers(n), quorum=n, sorry_server=SORRY)),
     "real_server with slow_start": lambda n: config(virtual_server(WARM, *servers(n), slow_start=10 * SECOND)),
+    "real_server with redispatch": lambda n: config(virtual_server(*servers(n), redispatch=True)),
     "virtual_server": pools,
+    "virtual_server with redispatch": lambda n: pools(n, redispatch=True),
     "virtual_server with slow_start": lambda n: pools(n, WARM, slow_start=10 * SECOND),
     "virtual_server with ha_suspend": lambda n: pools(n, ha_suspend=True),
     "virtual_server with announce": announced,
@@ -101,7 +104,8 @@ def life(before: Config) -> Life:
             started = [action for action in driver.handle(TimePassed(driver.at)) if isinstance(action, StartCheck)]
             for check in started:
                 assert target_of(check)
-                driver.handle(CheckFinished(driver.at, check.id, error))
+                port = (PortState.SILENT if check.id % 3 else PortState.REFUSES) if error else None
+                driver.handle(CheckFinished(driver.at, check.id, error, port=port))
         driver.at = end
 
     def refuse() -> None:
