@@ -1,6 +1,6 @@
 """A pair whose conntrack table or neighbor table is full, with pyvrrpd and with keepalived.
 
-    sudo .venv/bin/python -m tests.faults.peaks                     print the table of docs/reliability.md
+    sudo .venv/bin/python -m tests.faults.peaks                     print the table of README.md
     sudo .venv/bin/python -m tests.faults.peaks gateway service     only these sites
 
 Each site gets a guest kernel, because all namespaces share the limits. Ten sessions ask nginx five times a second.

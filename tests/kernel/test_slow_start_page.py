@@ -114,6 +114,8 @@ def test_a_pair_continues_a_slow_start_and_reports_no_difference(
         for name, program in (("d1", OURS), ("d2", backup)):
             text = bed.files[name].replace("advert_int 0.2", "advert_int 2")  # a busy machine must cause no failover
             text = text.replace("protocol TCP", "protocol TCP\nslow_start 9000")
+            if program != OURS:  # 0.16.0 does not know the keyword
+                text = re.sub(r" *redispatch.*\n", "", text)
             bed.daemons[name] = Daemon(program, bed.directors[name], tmp_path, text)
             bed.until(lambda: bed.directors["d1"].holds(VIP), what="d1 is master")
         bed.until(lambda: "copied from" in bed.daemons["d2"].log(), what="the directors are connected")
