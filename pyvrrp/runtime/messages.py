@@ -116,6 +116,8 @@ class SendGarps:
     """Order: send gratuitous ARP for the VIPs of a VRRP instance, if it is MASTER."""
 
     instance: str
+    after_conflict: frozenset[str] = frozenset()
+    """Only for these VIPs, which another machine has given up. Empty: for all, on a request by D-Bus."""
 
 
 @frozen

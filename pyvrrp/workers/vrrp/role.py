@@ -82,8 +82,9 @@ _RELOAD: Final = "this reload, which made the device again"
 """Who removed an address from a virtual MAC device that needs another MAC address or interface."""
 
 
-def _announcement(machine: Machine) -> SendGratuitousArps:
-    addresses = tuple(vip for vip in machine.config.addresses if vip in machine.present_resources)
+def _announcement(machine: Machine, only: frozenset[str] = frozenset()) -> SendGratuitousArps:
+    present = (vip for vip in machine.config.addresses if vip in machine.present_resources)
+    addresses = tuple(vip for vip in present if not only or str(vip.address) in only)
     return SendGratuitousArps(machine.config.name, addresses, 1)
 
 
@@ -383,12 +384,13 @@ class VrrpRole(Role[VrrpSnapshot]):
         if logs:
             self._reports.put(logs, self._worker.log)
 
-    def send_garps(self, name: str) -> None:
-        """Send one gratuitous ARP for each present address of the instance."""
+    def send_garps(self, name: str, after_conflict: frozenset[str] = frozenset()) -> None:
+        """Send one gratuitous ARP for each present address of the instance, or for those in `after_conflict`."""
         for machine in self._router.machines:
             if machine.config.name == name:
-                self._worker.log(Level.INFO, f"Sending garps on {name} on DBus request")
-                self._performer.perform([_announcement(machine)], self._worker.log)
+                if not after_conflict:
+                    self._worker.log(Level.INFO, f"Sending garps on {name} on DBus request")
+                self._performer.perform([_announcement(machine, after_conflict)], self._worker.log)
 
     def note_director_connected(self) -> None:
         """Schedule gratuitous ARPs for all VIPs, with a rate limit.
