@@ -6,6 +6,7 @@
 | The same with the sockets of health checks; with frames, as root | `sockets`; `direct` |
 | Does each real server with DR or TUN answer for the VIP? | `real_servers` |
 | Where does the default gateway send the packets for a VIP? | `gateway_pings`; verdicts, without I/O, in `deliveries` |
+| Does the gateway of such a server forward its answers? | `own_gateway` |
 | Does the master forward? | `next_hop` |
 | Which other machines have our VIPs (split brain)? | `neighborhood`, `places`, `quiet_network` |
 | Who answers for the router and for a VIP (`track_gateway`)? | `holders` |

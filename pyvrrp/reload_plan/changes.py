@@ -16,11 +16,11 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.checkers import BY_CLASS, BfdCheck, Checker, FileCheck, MiscCheck, TrackedCheckConfig
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceKey, VirtualServer
-from pyvrrp.model.real_server import RealServer
+from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.model.scripts import Command, ScriptRules
 from pyvrrp.model.tracked import TRACKER_KINDS, Tracked, Tracker
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.reload_plan.plan import Change, How, Kept, Setting, check_name
+from pyvrrp.reload_plan.plan import SAFE_ORDER, Change, How, Kept, Setting, check_name
 from pyvrrp.reload_plan.risks import RiskFinder
 from pyvrrp.site.down_timer import DownTimer
 from pyvrrp.time_units import format_seconds
@@ -60,6 +60,11 @@ _ELSEWHERE: Final[dict[type, frozenset[str]]] = {
     RealServer: frozenset({"endpoint", "checkers", "tracked_checks", "zeroed_by_command"}),
 }
 """Fields whose content is compared as blocks of its own, or follows from other keywords."""
+_DROPPED_ANSWERS: Final = "if a director is still the gateway of the real servers, it drops their answers"
+"""Only with IPv4."""
+_WRONG_NEXT_HOP: Final = 'while connections with NAT are open, new clients can get "No route to host"'
+"""IPVS keeps one route for each server. If a packet with NAT looks it up, DR then asks ARP for the VIP."""
+_PREPARE_ROUTES: Final = SAFE_ORDER + "first add the routes in docs/add-a-service.md"
 
 T = TypeVar("T")
 _Check: TypeAlias = Checker | TrackedCheckConfig
@@ -213,7 +218,22 @@ def _virtual_servers(old: Config, new: Config, kept: Counter[str]) -> Iterator[C
             for pair in _pairs(servers, new_servers, lambda server: server.endpoint)
             for change in _real_server(name, *pair, kept)
         ]
-        yield from _block("virtual_server", name, before, after, kept, inner=inner)
+        changes = _block("virtual_server", name, before, after, kept, inner=inner)
+        if changes and (warnings := list(_warnings_of_leaving_nat(servers, new_servers))):
+            lines = (*warnings, _PREPARE_ROUTES)
+            changes[0] = replace(changes[0], effect="; ".join(lines), effect_lines=lines)
+        yield from changes
+
+
+def _warnings_of_leaving_nat(old: Iterable[RealServer], new: Iterable[RealServer]) -> Iterator[str]:
+    """What can go wrong for the machines that change from NAT to DR or TUN."""
+    with_nat = {server.endpoint.address for server in old if server.forwarding is Forwarding.NAT}
+    without_nat = (server for server in new if server.forwarding is not Forwarding.NAT)
+    moved = [server for server in without_nat if server.endpoint.address in with_nat]
+    if any(server.endpoint.address.version == 4 for server in moved):
+        yield _DROPPED_ANSWERS
+    if any(server.forwarding is Forwarding.DR for server in moved):
+        yield _WRONG_NEXT_HOP
 
 
 def _service_name(key: ServiceKey) -> str:

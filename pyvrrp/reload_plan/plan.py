@@ -73,7 +73,7 @@ class Change:
     risks: tuple[Risk, ...] | None = None
     """How the change of an instance can cause a split brain; null for other blocks."""
     effect_lines: tuple[str, ...] = ()
-    """The `effect` on an instance, in the lines that the command prints; empty for other blocks."""
+    """The `effect` on an instance, or one with several lines, as the command prints it; empty otherwise."""
     old_timer: DownTimer | None = None
     """What decides the takeover time of a changed instance now; null otherwise."""
     new_timer: DownTimer | None = None
@@ -175,7 +175,7 @@ def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterabl
     found = []
     for change in changes:
         if change.what != "vrrp_instance":
-            found.append(replace(change, effect=_effect(change, instances, services)))
+            found.append(replace(change, effect=change.effect or _effect(change, instances, services)))
             continue
         instance = instances.get(change.name)
         risks = _risks(change, instance, connected)

@@ -78,7 +78,10 @@ def find_route(address: Address) -> tuple[int, Address | None]:
 def look_up(address: Address, source: Address | None = None) -> tuple[int, Address | None, int]:
     """`find_route`, and the table that has the route. `source`: an address of this machine, for policy rules."""
     found = attributes(_ask(Packet(address, source), 0), RTMSG.size)
-    return *_hop(found), int.from_bytes(found.get(RTA_TABLE, b""), sys.byteorder)
+    device, gateway = _hop(found)
+    if gateway == address:  # the route `ADDRESS via ADDRESS` passes no router
+        gateway = None
+    return device, gateway, int.from_bytes(found.get(RTA_TABLE, b""), sys.byteorder)
 
 
 class Gateway(NamedTuple):

@@ -109,6 +109,7 @@ CHECKS: Final = {
         "real-server-gateway": "NAT real servers have no VIP in their network to use as their gateway.",
         "real-server-answers": "Clients get no answer from a real server, or it does not serve the VIP.",
         "nat-neighbor": "A client in the network of NAT real servers gets no answer.",
+        "answer-route": "The gateway of a real server with DR or TUN drops its answers, because it is a director.",
         "return-path": "The answers of a NAT real server do not come back through this director.",
         "routing-daemon": "No routing daemon passes the addresses of `announce` on.",
         "sync-daemon": "The other director does not know the connections of clients.",

@@ -95,6 +95,7 @@ from pyvrrp.tools.diagnosis.pools import (
     pool_traffic,
     web_checks,
 )
+from pyvrrp.tools.diagnosis.pools.answer_route import gateway_of_real_server
 from pyvrrp.tools.diagnosis.pools.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.pools.expiry_sysctls import tcp_expiry
 from pyvrrp.tools.diagnosis.pools.pool_marks import missing_marks
@@ -351,7 +352,7 @@ def _report(
 
 def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
     case = Case("", Loaded(Config()), gather(), service=service)
-    yield from diagnose(case, [real_server])
+    yield from diagnose(case, [real_server, gateway_of_real_server])
     unread = [fact for fact in case.host.unread if fact.what in (FIREWALL, SOCKETS)]
     yield from unchecked(unread, f"pyvrrp doctor --real-server {service}")
 

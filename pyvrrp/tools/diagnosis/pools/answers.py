@@ -59,6 +59,8 @@ def judge_answers(
         message = f"clients of {virtual} get no answer from the {noun} {listing(servers, short=True)}"
         device = "its device lo" if method is Forwarding.DR else "its tunnel device"
         hint = f"a real server with {method.name} needs {virtual.address} on {device}"
+        if virtual.address.version == 4:
+            hint += ", and a gateway that is not a director, because a director drops answers from its own VIP"
         command = f"pyvrrp doctor --real-server {quote(str(virtual))} --lb-kind {method.name}"
         where = f"the {noun} {listing(servers, short=True)}"
         yield finding("real-server-answers", message, "their requests time out", command, hint=hint, machine=where)

@@ -26,6 +26,8 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.findings.finding import finding
 from pyvrrp.tools.diagnosis.neighbors.asking import Seen, other_master
+from pyvrrp.tools.diagnosis.pools import answer_route
+from pyvrrp.tools.diagnosis.pools.answer_route import drops_answers
 from pyvrrp.tools.diagnosis.pools.frontends import Frontend, all_frontends
 from pyvrrp.tools.diagnosis.pools.pool_traffic import client_table
 
@@ -75,11 +77,51 @@ def ask(case: Case, named: Sequence[Port] = ()) -> Survey:
         return Survey()
     try:
         answers = real_servers.ask(questions, ArpLimits.of(case.config))
+        detours = _find_detours(case, answers)
     except OSError as error:
         return Survey(not_tested=[f"Whether each real server serves the VIP was not tested: {error.strerror}."])
     survey = judge(case, answers)
     survey.not_tested += not_tested
+    for (vip, gateway), asked in detours.items():
+        survey.findings.append(_detour_finding(vip, gateway, {question.server for question in asked}))
+        survey.broken.update((vip, question.port) for question in asked)
     return survey
+
+
+def _find_detours(case: Case, answers: Answers) -> dict[tuple[Address, Address], list[Question]]:
+    """Find the servers with DR that send their answers to this master, which drops them. Raises OSError.
+
+    A server may do that if a VIP is in its network, as the gateway for NAT. It is asked again, from this machine's
+    address in another network. The keys are the VIP of the service, and that gateway.
+    """
+    sources = _sources(case)
+    own = [held for name, addresses in sources.items() if case.host.devices[name].is_asked for held in addresses]
+    gateways: dict[Question, Address] = {}
+    for question, answer in answers.ports.items():
+        is_served = answer.result is Result.ANSWERED and question.tunnel is None
+        if not is_served or not drops_answers(case, question.vip, question.device):
+            continue
+        near = next(held.network for held in sources[question.device] if held.ip == question.source)
+        far = next((held.ip for held in own if held.version == 4 and question.vip in held.network), None)
+        if far is None or far in near:
+            continue
+        if gateway := min((vip for vip in case.config.vips if vip in near), key=int, default=None):
+            gateways[replace(question, source=far)] = gateway
+    detours: dict[tuple[Address, Address], list[Question]] = {}
+    if gateways:
+        again = real_servers.ask(list(gateways), ArpLimits.of(case.config))
+        for question, answer in again.ports.items():
+            if answer.result is Result.ANSWERED and answer.mac in answers.macs[question.server]:
+                detours.setdefault((question.vip, gateways[question]), []).append(question)
+    return detours
+
+
+def _detour_finding(vip: Address, gateway: Address, servers: Collection[Address]) -> ConfigProblem:
+    where = f"the real server{'s' if len(servers) > 1 else ''} {listing(sorted(servers, key=int), short=True)}"
+    message = f"this director is the gateway of {where}, but with DR, it drops answers from its own address {vip}"
+    effect = "clients that are sent there are not served"
+    command, hint = answer_route.route_command(vip), answer_route.advice(gateway)
+    return finding(answer_route.CHECK, message, effect, command, hint=hint, machine=where)
 
 
 def _questions(case: Case, named: Sequence[Port]) -> Iterator[Question]:
@@ -211,8 +253,12 @@ def _finding(group: _Group, result: Result, servers: Sequence[Address], *, is_ce
     if not is_certain:
         effect = "clients may get no answer either"
         hint += ". This is right if its firewall opens the port to some clients only"
-    command = f"pyvrrp doctor --real-server {quote(str(service))} --lb-kind {group.method.name}"
+    command = _server_command(service, group.method)
     return finding(CHECK, message, effect, command, hint=hint, machine=where, is_guess=not is_certain)
+
+
+def _server_command(service: Endpoint, method: Forwarding) -> str:
+    return f"pyvrrp doctor --real-server {quote(str(service))} --lb-kind {method.name}"
 
 
 def _describe_untested(untested: Mapping[str, Sequence[Address]]) -> Iterator[str]:
@@ -234,6 +280,8 @@ def without_explained(seen: Seen, survey: Survey) -> Seen:
 def add_findings(found: Sequence[ConfigProblem], survey: Survey) -> list[ConfigProblem]:
     """Add the findings of the survey. They replace those about waiting clients, which show the same fault."""
     certain = {new.command for new in survey.findings if new.severity is not Severity.NOTICE}
+    if any(new.check == answer_route.CHECK for new in survey.findings):
+        certain |= {_server_command(Endpoint(vip, port.number), Forwarding.DR) for vip, port in survey.broken}
     kept = [old for old in found if old.check != CHECK or old.command not in certain]
     known = {old.command for old in kept if old.check == CHECK}
     return [*kept, *(new for new in survey.findings if new.command not in known)]
