@@ -32,11 +32,10 @@ class ArpLimits:
 
     @classmethod
     def of(cls, config: Config) -> ArpLimits:
-        intervals = [config.global_defs.garp_interval, config.global_defs.gna_interval]
-        if not any(intervals) and not config.garp_groups:
+        if not config.limits_arp:
             return NO_LIMITS
         return cls(
-            intervals=intervals,
+            intervals=[config.global_defs.garp_interval, config.global_defs.gna_interval],
             group_intervals=[[group.garp_interval, group.gna_interval] for group in config.garp_groups],
             groups={name: number for number, group in enumerate(config.garp_groups) for name in group.interfaces},
             parents=config.vmac_parents,

@@ -90,6 +90,7 @@ if TYPE_CHECKING:
 
     from pyvrrp.core.notes import Note
     from pyvrrp.kernel.user_scripts.processes import Process, Programs, Starter
+    from pyvrrp.model.config import Config
     from pyvrrp.model.scripts import Command
     from pyvrrp.model.tracked_pools import PoolResult
     from pyvrrp.notify.fifo import Fifos
@@ -127,6 +128,15 @@ _SLICE_SHARE: Final = 0.5
 thousands of checks, and a snapshot must make progress meanwhile."""
 _MAX_SLICE_SECONDS: Final = 0.25
 """The time before a slice can include a stall, after which many checks are due."""
+
+
+def _limit_questions(before: Config, config: Config) -> None:
+    """Apply the configured ARP limits to the questions for real servers. Most sites need neither module."""
+    if before.limits_arp or config.limits_arp:
+        from pyvrrp.kernel.devices.question_rate import RATE
+        from pyvrrp.model.arp_limits import ArpLimits
+
+        RATE.limits = ArpLimits.of(config)
 
 
 class Worker:
@@ -303,6 +313,7 @@ class Worker:
         text = plain(start.previous)
         previous = None if text is None else role.read_snapshot(text, start.takeover_times)
         self._prepare_scripts()
+        _limit_questions(self._config, self._config)
         role.start(start.config, previous, handed_over=start.handed_over)
         garbage.Collector(self._loop)
         if self._is_large:
@@ -365,6 +376,7 @@ class Worker:
         problem = None
         before, self._config, self._programs = self._config, apply_reload(order, self._config), None
         self._prepare_scripts()
+        _limit_questions(before, self._config)
         try:
             self._role.reload(self._config)
         except KernelError as error:

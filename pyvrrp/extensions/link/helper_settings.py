@@ -80,6 +80,8 @@ class PoolSettings:
     weightless: tuple[str, ...] | None = None
     """The real servers that are down or have weight 0. Any other one with weight 0 in IPVS is drained or withheld.
     None: no server is withheld."""
+    arp_limits: str = "{}"
+    """The fields of `ArpLimits`, as JSON."""
     resets: bool = False
     """Whether `reset_broken_connections` is in effect."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import json
 import math
 from collections import Counter, deque
 from collections.abc import Mapping
@@ -24,12 +25,14 @@ from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, Schedule
 from pyvrrp.extensions.resets.core.stale_sessions import LIMIT, StaleSessions, flow_of
 from pyvrrp.extensions.resets.problems import NEWS_TIME, Problems
 from pyvrrp.extensions.resets.sender import Sender, send_probes, send_tickles, stopped_by_full_table
-from pyvrrp.kernel.devices.neighbor import SignsOfLife
+from pyvrrp.kernel.devices.question_rate import RATE
+from pyvrrp.kernel.devices.silent_neighbors import SignsOfLife
 from pyvrrp.kernel.lvs import ipvs_connections
 from pyvrrp.kernel.lvs.ipvs import LinuxIpvs
 from pyvrrp.kernel.netfilter.tables import TABLE_IS_FULL
 from pyvrrp.kernel.routes.ipsec import Policies
 from pyvrrp.kernel.timer import monotonic
+from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.reset_servers import ResetServer, describe_probes
@@ -113,6 +116,7 @@ class PoolRunner:
         self._devices = {ip_address(vip).packed: device for vip, device in settings.devices}
         self._servers.drained = {ip_address(address).packed for address in settings.drained}
         self._servers.sorry_servers = {Server(ip_address(host).packed, port) for host, port in settings.sorry_servers}
+        RATE.limits = ArpLimits(**json.loads(settings.arp_limits))
         self._weightless = None
         if settings.weightless is not None:
             self._weightless = {*map(_server_named, settings.weightless), *self._servers.sorry_servers}
@@ -216,11 +220,12 @@ class PoolRunner:
             self._must_list = False
         with self._problems.attempt(_ASK):
             signs = SignsOfLife(servers.addresses)
-            decisions = servers.look(at, self._without_distant(at, signs.read_ages()))
+            ages = self._without_distant(at, signs.ages)
+            asked = signs.ask(first=servers.witnesses, without=signs.ages.keys() - ages.keys())
+            decisions = servers.look(at, ages, asked)
             self._doubt(at, decisions.doubtful)
             if decisions.broken:
                 self._condemn(at, decisions.broken)
-            signs.ask(decisions.questions)
         if self._stale and at >= self._await_at:
             with self._problems.attempt(_AWAIT):
                 self._await_servers(at)
@@ -329,9 +334,10 @@ class PoolRunner:
         self._await_at = at + _AWAIT_INTERVAL + len(awaited) * _PAUSE_PER_AWAITED
         if awaited:
             signs = SignsOfLife(awaited)
-            ages = signs.read_ages()
-            self._stale.note_answers(at, ages)
-            signs.ask(address for address, age in ages.items() if age >= 3 * SECOND)
+            ages = signs.ages
+            distant = {address for address, age in ages.items() if age == math.inf and self._is_distant(at, address)}
+            self._stale.note_answers(at, {address: age for address, age in ages.items() if address not in distant})
+            signs.ask(without=distant)
 
     def _tell_servers(self, at: Micros) -> None:
         work = self._stale.take_work(at)

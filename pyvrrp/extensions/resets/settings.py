@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from typing import TYPE_CHECKING
 
 from pyvrrp.core.drain.ports import balanced_ports
 from pyvrrp.extensions.link.helper_settings import PoolSettings, ResetSettings, resets_connections
+from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.model.vrrp import State
 
 if TYPE_CHECKING:
@@ -55,8 +57,12 @@ def pool_settings(config: Config) -> PoolSettings:
             drained |= {str(endpoint.address) for endpoint, real in virtual.real_servers.places() if real.drained}
         if virtual.sorry_server is not None:
             sorry_servers.add((str(virtual.sorry_server.endpoint.address), virtual.sorry_server.endpoint.port))
+    limits = ArpLimits.of(config)
     return PoolSettings(
-        drained=tuple(sorted(drained)), sorry_servers=tuple(sorted(sorry_servers)), resets=resets_connections(config)
+        drained=tuple(sorted(drained)),
+        sorry_servers=tuple(sorted(sorry_servers)),
+        arp_limits="{}" if limits is NO_LIMITS else json.dumps(asdict(replace(limits, vips={}))),
+        resets=resets_connections(config),
     )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Collection, Iterable
+from collections.abc import Collection
 from contextlib import closing, suppress
 from ipaddress import IPv4Address, ip_address
 from struct import Struct
@@ -20,9 +20,8 @@ _RTM_NEWNEIGH, _RTM_DELNEIGH, _RTM_GETNEIGH = 28, 29, 30
 _MESSAGE: Final = Struct("=BxxxiHBB")
 """Family, index of the device, state, flags, type."""
 _DESTINATION, _MAC, _CACHE_INFO, _PROTOCOL, _MORE_FLAGS = 1, 2, 3, 12, 15
-_CONFIRMED, _UPDATED = Struct("=I12x"), Struct("=8xI4x")
+_TIMES: Final = Struct("=I4xI4x")
 """struct nda_cacheinfo: the clock ticks since the last sign of life, and since the last change of the state."""
-_ANSWER_SECONDS: Final = 0.5
 _LOOPBACK: Final = 1
 _OUR_PROTOCOL: Final = bytes((18,))
 """It marks the pinned entries, so that the next worker can remove them. `ip` shows it as keepalived."""
@@ -111,60 +110,64 @@ class NeighborEntries:
             netlink.transact([(_RTM_DELNEIGH, 0, _message(*place)) for place in ours], "remove a neighbor entry")
 
 
-class SignsOfLife:
-    """When some neighbors last answered ARP, neighbor discovery, or a TCP connection of this machine.
+class Sign(NamedTuple):
+    """What the table says about a neighbor. The times are microseconds."""
 
-    It reads their entries once. Addresses are packed. All methods raise KernelError.
+    device: int
+    state: int
+    confirmed: float
+    """Since it last answered ARP, neighbor discovery, or a TCP connection. Infinity without a known MAC address."""
+    changed: float
+    """Since the state has changed. Infinity without an entry."""
+
+    @property
+    def is_missing(self) -> bool:
+        return self.state == _NONE
+
+    @property
+    def is_being_asked(self) -> bool:
+        return self.state in (_INCOMPLETE, _PROBE)
+
+    @property
+    def is_unresolved(self) -> bool:
+        return self.state == _INCOMPLETE
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the kernel has given up."""
+        return self.state == _FAILED
+
+
+def read_signs(addresses: Collection[bytes], *, device: int = 0, mark: int = 0) -> dict[bytes, Sign]:
+    """The result lacks this machine, those behind a router, and static entries. Raises KernelError.
+
+    The addresses are packed. `device` and `mark` select the route.
     """
-
-    def __init__(self, addresses: Collection[bytes], *, device: int = 0, mark: int = 0) -> None:
-        """`device` and `mark` select the route."""
-        self._entries: dict[bytes, tuple[int, _Entry]] = {}
-        """The device and the entry of each neighbor that the kernel can ask."""
-        if not addresses:
-            return
-        packets = [Packet(ip_address(address), mark=mark, output_device=device) for address in addresses]
-        with closing(Netlink(NETLINK_ROUTE)) as netlink:
-            for packet, hop in zip(packets, next_neighbors(packets), strict=True):
-                if hop is None or hop[1] != packet.destination or hop[0] == _LOOPBACK:
-                    continue
-                entry = _read_entry(netlink, hop[0], packet.destination)
-                if entry.state == _NONE and not entry.flags & _PINNED:
-                    _ask(netlink, _message(hop[0], packet.destination, _NONE, _USE))
-                elif not entry.state & (_NO_ARP | _PERMANENT) and not entry.flags & _PINNED:
-                    self._entries[packet.destination.packed] = hop[0], entry
-
-    def read_ages(self) -> dict[bytes, float]:
-        """Return the microseconds since each sign of life; infinity if the kernel does not know the MAC address.
-
-        It lacks this machine, those behind a router, static entries, and those that were missing in the table.
-        """
-        tick = SECOND / os.sysconf("SC_CLK_TCK")
-        return {
-            address: _CONFIRMED.unpack(entry.details[_CACHE_INFO])[0] * tick if entry.state & _KNOWN else math.inf
-            for address, (_, entry) in self._entries.items()
-        }
-
-    def is_overdue(self, address: bytes) -> bool:
-        """Whether the kernel has given up, or lacks the MAC address and has waited for it for a while."""
-        _, entry = self._entries.get(address, (0, _Entry()))
-        if entry.state == _INCOMPLETE:
-            return bool(_UPDATED.unpack(entry.details[_CACHE_INFO])[0] >= _ANSWER_SECONDS * os.sysconf("SC_CLK_TCK"))
-        return entry.state == _FAILED
-
-    def ask(self, addresses: Iterable[bytes]) -> None:
-        """Let the kernel ask for these neighbors, unless it is already asking."""
-        for address in addresses:
-            index, entry = self._entries[address]
-            if entry.state not in (_INCOMPLETE, _PROBE):
-                wanted = (_PROBE, 0) if entry.state & _KNOWN else (_NONE, _USE)
-                with closing(Netlink(NETLINK_ROUTE)) as netlink:
-                    _ask(netlink, _message(index, ip_address(address), *wanted))
+    signs: dict[bytes, Sign] = {}
+    if not addresses:
+        return signs
+    tick = SECOND / os.sysconf("SC_CLK_TCK")
+    packets = [Packet(ip_address(address), mark=mark, output_device=device) for address in addresses]
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        for packet, hop in zip(packets, next_neighbors(packets), strict=True):
+            if hop is None or hop[1] != packet.destination or hop[0] == _LOOPBACK:
+                continue
+            state, flags, details = _read_entry(netlink, hop[0], packet.destination)
+            if not state & (_NO_ARP | _PERMANENT) and not flags & _PINNED:
+                confirmed, changed = _TIMES.unpack(details[_CACHE_INFO]) if state != _NONE else (math.inf, math.inf)
+                confirmed = confirmed if state & _KNOWN else math.inf
+                signs[packet.destination.packed] = Sign(hop[0], state, confirmed * tick, changed * tick)
+    return signs
 
 
-def _ask(netlink: Netlink, body: bytes) -> None:
-    """A refusal, as by a full table, leaves no entry. So it does not look like silence."""
-    netlink.transact([(_RTM_NEWNEIGH, NLM_F_CREATE, body)], "ask for a neighbor")
+def ask_for(address: bytes, sign: Sign) -> None:
+    """Let the kernel ask for a neighbor. Raises KernelError.
+
+    A refusal, as by a full table, leaves no entry. So it does not look like silence.
+    """
+    body = _message(sign.device, ip_address(address), *((_PROBE, 0) if sign.state & _KNOWN else (_NONE, _USE)))
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        netlink.transact([(_RTM_NEWNEIGH, NLM_F_CREATE, body)], "ask for a neighbor")
 
 
 class Neighbor:

@@ -8,7 +8,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from pyvrrp.kernel.devices.neighbor import SignsOfLife
+from pyvrrp.kernel.devices.silent_neighbors import SignsOfLife
 from pyvrrp.time_units import SECOND
 from tests.topology.helpers.net import Net, inside
 from tests.waiting import until
@@ -30,12 +30,14 @@ def test_only_a_neighbor_that_is_asked_can_be_silent(prefix: str, length: int, d
         def ask() -> float:
             with inside(director.namespace):
                 signs = SignsOfLife([ip_address(address).packed for address in (own, server, static, distant)])
-                ages = signs.read_ages()
-                signs.ask(ages)
+                ages = signs.ages
+                signs.ask()
             assert ages.keys() <= {ip_address(server).packed}
             return next(iter(ages.values()), math.nan)
 
-        until(lambda: ask() < SECOND, "each question renews the sign of life", lasting=2)
+        until(lambda: ask() < SECOND, "it answers")
+        until(lambda: SECOND < ask() < math.inf, "a recent answer needs no question")
+        until(lambda: ask() < SECOND, "the next question renews the sign of life")
         net.switch.run_ip(f"link set {net.port(host, 'eth0')} nomaster")
         until(lambda: ask() == math.inf, "the kernel gives up")
         net.switch.run_ip(f"link set {net.port(host, 'eth0')} master br0")
@@ -52,4 +54,5 @@ def test_an_ipv4_server_behind_an_ipv6_router_is_no_neighbor() -> None:
         director.run_ip("route add 10.0.0.0/24 via inet6 fe80::2 dev eth0")
         with inside(director.namespace):
             for _ in range(2):  # the first one creates the missing entries
-                assert SignsOfLife([ip_address("10.0.0.1").packed]).read_ages() == {}
+                signs = SignsOfLife([ip_address("10.0.0.1").packed])
+                assert (signs.ages, signs.ask()) == ({}, set())

@@ -22,15 +22,13 @@ PATIENCE: Final[Micros] = 11_500 * MILLISECOND
 """A server may be silent for 10 s, as in a live migration. The kernel repeats its question within the rest."""
 _MAX_STEP: Final[Micros] = 2 * SECOND
 """A longer time between two looks counts only as this much, because nobody may have asked meanwhile."""
-_ASK_AFTER: Final[Micros] = 3 * SECOND
-"""Each TCP check that gets an answer is a sign of life too. So frequent checks need no ARP requests."""
+_NEW_ANSWER: Final[Micros] = 1500 * MILLISECOND
+"""Only a machine that has been quiet for twice as long is asked. So a younger sign of life is an answer."""
 _WITNESS_TIME: Final[Micros] = 5 * SECOND
 """A witness must have answered within this time."""
 _REBOOT_TIME: Final[Micros] = 1500 * MILLISECOND
 """A server that was silent for this long may have lost its connections."""
 _WITNESSES: Final = 3
-_NEW_QUESTIONS: Final = 5
-"""The limit for each look. Switches with ARP inspection can close a port that sends more than 15 requests a second."""
 
 
 @mutable
@@ -49,8 +47,6 @@ class _Watch:
 
 @mutable
 class Decisions:
-    questions: list[bytes] = field(default_factory=list)
-    """The addresses that must get an ARP request or a neighbor solicitation."""
     broken: dict[Route, Standing] = field(default_factory=dict)
     doubtful: list[bytes] = field(default_factory=list)
     """The records of servers that have returned. A tickle ends only the connections that a reboot has lost."""
@@ -68,6 +64,8 @@ class DeadServers:
         self._returned: list[bytes] = []
         self._silence: dict[bytes, Micros] = {}
         """For how long each asked address has not answered."""
+        self._asked: Collection[bytes] = ()
+        """The addresses for which the kernel was asking at the last look."""
         self._looked_at: Micros = 0
 
     @property
@@ -78,7 +76,12 @@ class DeadServers:
     @property
     def addresses(self) -> set[bytes]:
         """The machines about which `look` must know."""
-        return {address for route, watch in self._watches.items() for address in (route.server, *watch.witnesses)}
+        return {route.server for route in self._watches} | self.witnesses
+
+    @property
+    def witnesses(self) -> set[bytes]:
+        """They must be asked first, because no verdict is possible without them."""
+        return {address for watch in self._watches.values() for address in watch.witnesses}
 
     def note_table(self, at: Micros, table: Table) -> bool:
         """Return whether it has changed."""
@@ -108,10 +111,11 @@ class DeadServers:
         servers = (server for server in self._pools.alternatives(route) if server not in self.sorry_servers)
         return [server.address for server in islice(servers, _WITNESSES)]
 
-    def look(self, at: Micros, ages: Mapping[bytes, float]) -> Decisions:
+    def look(self, at: Micros, ages: Mapping[bytes, float], asked: Collection[bytes]) -> Decisions:
         """`ages` has the time since the last sign of life of each address; infinity if the kernel has given up.
 
-        It lacks those for which ARP proves nothing, such as a server behind a router.
+        It lacks those for which ARP proves nothing, such as a server behind a router. For the addresses in `asked`, the
+        kernel is asking now.
         """
         elapsed, self._looked_at = at - self._looked_at, at
         step = min(elapsed, _MAX_STEP)
@@ -133,9 +137,12 @@ class DeadServers:
                 watch.overdue = 0
             elif has_witness and (standing is Standing.REMOVED or route.server in ages):
                 watch.overdue += step
-            if watch.overdue >= PATIENCE:
+            # With a rate limit, nobody may have asked the server since its return.
+            if watch.overdue >= PATIENCE and (standing is Standing.REMOVED or route.server in self._asked):
                 decisions.broken[route], watch.overdue = standing, 0
-        decisions.questions = self._choose_questions(ages)
+        self._asked = asked
+        for address in asked:
+            self._silence.setdefault(address, 0)
         return decisions
 
     def _note_answers(self, ages: Mapping[bytes, float], elapsed: Micros, step: Micros) -> set[bytes]:
@@ -144,21 +151,10 @@ class DeadServers:
         for address, silence in list(self._silence.items()):
             if address not in addresses:
                 del self._silence[address]
-            elif ages.get(address, math.inf) < elapsed + _ASK_AFTER / 2:
+            elif ages.get(address, math.inf) < elapsed + _NEW_ANSWER:
                 del self._silence[address]
                 if silence >= _REBOOT_TIME:
                     returned.add(address)
             elif address in ages:
                 self._silence[address] += step
         return returned
-
-    def _choose_questions(self, ages: Mapping[bytes, float]) -> list[bytes]:
-        """The kernel already asks for a machine that it has given up, so those do not count for the limit."""
-        witnesses = {address for watch in self._watches.values() for address in watch.witnesses}
-        due = [address for address, age in ages.items() if age >= _ASK_AFTER]
-        questions = [address for address in due if address in self._silence or ages[address] == math.inf]
-        new = sorted(set(due).difference(questions), key=lambda address: (address not in witnesses, -ages[address]))
-        questions += new[:_NEW_QUESTIONS]
-        for address in questions:
-            self._silence.setdefault(address, 0)
-        return questions

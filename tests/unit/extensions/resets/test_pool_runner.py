@@ -17,7 +17,9 @@ from pyvrrp.extensions.link.helper_settings import PoolSettings
 from pyvrrp.extensions.resets import pool_runner
 from pyvrrp.extensions.resets.core.pools import Server, Service
 from pyvrrp.extensions.resets.settings import pool_settings
+from pyvrrp.kernel.devices.question_rate import QuestionRate
 from pyvrrp.kernel.netfilter.tables import TABLE_IS_FULL
+from pyvrrp.observe.codec import from_json, to_json_text
 from pyvrrp.time_units import SECOND
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import FourTuple
@@ -47,7 +49,11 @@ class Master:
         self.servers = {Server(FIRST, 80): True, Server(OTHER, 80): True}
         self.ages = {FIRST: 0.0, OTHER: 0.0}
         self.kernel = kernel = Mock(**{"sender.send.return_value": {}, "send_tickles.return_value": {}})
-        kernel.signs.read_ages = lambda: self.ages
+        kernel.signs.ages = self.ages
+        kernel.signs.ask.side_effect = lambda first=(), without=(): {
+            address for address, age in self.ages.items() if age and address not in without
+        }
+        monkeypatch.setattr(pool_runner, "RATE", QuestionRate())
         kernel.read_table.side_effect = lambda: ({Service(VIP, 80): dict(self.servers)}, 3)
         monkeypatch.setattr(pool_runner, "_read_table", kernel.read_table)
         monkeypatch.setattr(pool_runner, "Sender", lambda: kernel.sender)
@@ -106,7 +112,7 @@ def test_the_entries_of_a_dead_server_are_replaced_before_its_clients_are_told(m
     master = Master(monkeypatch, SETTINGS)
     master.lose_power()
     master.run(30)
-    master.kernel.signs.ask.assert_any_call([FIRST])
+    master.kernel.signs.ask.assert_any_call(first={OTHER}, without=set())
     assert (master.refused, master.told) == ([ipvs.refusing(*way(1))], [way(1)] * 4)
     names = [call[0] for call in master.kernel.method_calls]
     assert names.index("receiver.add") < names.index("sender.send") < names.index("receiver.close")
@@ -343,6 +349,12 @@ def test_a_drain_without_a_takeover_sends_nothing(monkeypatch: pytest.MonkeyPatc
         master.servers[Server(FIRST, 80)] = has_weight
         master.run(30)
     assert master.asked == master.told == []
+
+
+def test_the_helper_gets_the_arp_limits(monkeypatch: pytest.MonkeyPatch) -> None:
+    config = loaded("global_defs {\nvrrp_garp_interval 0.5\n}\n").config
+    Master(monkeypatch, from_json(PoolSettings, json.loads(to_json_text(pool_settings(config)))))
+    assert pool_runner.RATE.limits.intervals == [SECOND // 2, 0]
 
 
 def test_the_settings_name_the_sorry_servers() -> None:

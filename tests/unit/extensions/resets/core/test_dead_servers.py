@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 
 import pytest
@@ -31,6 +30,7 @@ class Pool:
         self.routes = {route: RECORDS}
         self.silent: set[bytes] = set()
         self.behind_router: set[bytes] = set()
+        self.without_turn: set[bytes] = set()
         self.answered_at: dict[bytes, int] = {}
         self.questions: Counter[bytes] = Counter()
         self.broken: dict[Route, Standing] = {}
@@ -42,13 +42,13 @@ class Pool:
             self.machine.note_table(self.at, {service: dict(servers) for service, servers in self.table.items()})
             self.machine.note_connections(self.routes)
             addresses = self.machine.addresses - self.behind_router
-            decisions = self.machine.look(
-                self.at, {each: self.at - self.answered_at.get(each, 0) for each in addresses}
-            )
+            ages = {each: self.at - self.answered_at.get(each, 0) for each in addresses}
+            asked = {each for each, age in ages.items() if age >= 3 * SECOND} - self.without_turn
+            decisions = self.machine.look(self.at, ages, asked)
             self.broken |= decisions.broken
             self.doubtful += decisions.doubtful
-            self.questions.update(decisions.questions)
-            self.answered_at |= dict.fromkeys(set(decisions.questions) - self.silent, self.at)
+            self.questions.update(asked)
+            self.answered_at |= dict.fromkeys(asked - self.silent, self.at)
 
     def lose_power(self, *servers: Server) -> None:
         for server in servers:
@@ -92,10 +92,10 @@ def test_a_dead_or_removed_server(service: Service, route: Route, standing: Stan
     assert pool.broken == {route: standing}
 
 
-def test_a_server_that_answers_arp_keeps_its_connections_and_is_asked_rarely(pool: Pool) -> None:
+def test_a_server_that_answers_arp_keeps_its_connections(pool: Pool) -> None:
     pool.servers[FIRST] = False
     pool.run(60)
-    assert (pool.broken, pool.doubtful, pool.questions[FIRST.address]) == ({}, [], 20)
+    assert (pool.broken, pool.doubtful) == ({}, [])
 
 
 def test_a_drained_server_that_dies(pool: Pool) -> None:
@@ -214,15 +214,14 @@ def test_a_removed_server_without_connections_is_forgotten(pool: Pool) -> None:
     assert pool.machine.is_all_well
 
 
-def test_many_overloaded_servers_cause_no_flood_of_arp_requests(pool: Pool) -> None:
-    for number in range(200):
-        server = Server(bytes((10, 0, 1, number)), 8080)
-        pool.servers[server] = False
-        pool.routes[ROUTE._replace(server=server.address)] = RECORDS
-    pool.run(30)
-    assert (pool.broken, len(pool.questions)) == ({}, 200 + len((FIRST, SECOND_SERVER)))
-    assert pool.questions.total() <= 30 * 10
+@pytest.mark.parametrize("has_returned", [False, True])
+def test_no_verdict_while_the_rate_limit_delays_the_questions(pool: Pool, has_returned: bool) -> None:
     pool.lose_power(FIRST)
-    pool.answered_at[FIRST.address] = -math.inf
-    pool.run(12)
-    assert list(pool.broken) == [ROUTE]
+    pool.run(5)
+    pool.without_turn = {FIRST.address}
+    pool.silent = set() if has_returned else pool.silent
+    pool.run(60)
+    assert pool.broken == {}
+    pool.without_turn = set()
+    pool.run(1)
+    assert list(pool.broken) == ([] if has_returned else [ROUTE])
