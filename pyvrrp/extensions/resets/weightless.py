@@ -10,7 +10,7 @@ import json
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
-from pyvrrp.core.lvs.serving import UNPROVEN, parse_health
+from pyvrrp.core.lvs.serving import parse_health
 from pyvrrp.observe.control import HEALTH
 
 if TYPE_CHECKING:
@@ -45,6 +45,8 @@ class WeightlessServers:
 
 
 def _names_in(report: bytes) -> Iterator[str]:
+    """A remark that is only the name of a server means weight 0. Other remarks have a prefix."""
     for _, addresses, results, *remarks in json.loads(report)["virtual_servers"]:
-        yield from (server for server, is_up in parse_health(addresses, results).items() if not is_up)
-        yield from (remark for remark in remarks if not remark.startswith(UNPROVEN))
+        without_weight = set(remarks)
+        health = parse_health(addresses, results)
+        yield from (server for server, is_up in health.items() if not is_up or server in without_weight)

@@ -6,6 +6,7 @@ import asyncio
 import json
 from unittest.mock import AsyncMock, Mock
 
+from pyvrrp.core.lvs.serving import DOUBTED, UNPROVEN
 from pyvrrp.extensions.resets.weightless import WeightlessServers
 
 POOL = [
@@ -13,12 +14,13 @@ POOL = [
     "10.0.0.1:80 10.0.0.2:80 10.0.0.3:80 10.0.0.4:80",
     "0 1 1 1",
     "10.0.0.2:80",
-    "?10.0.0.3:80",
+    f"{UNPROVEN}10.0.0.3:80",
+    f"{DOUBTED}10.0.0.4:80",
 ]
 
 
 async def test_it_asks_once_after_each_change_of_the_worker() -> None:
-    """The third server is withheld: it is up, but its last check has failed."""
+    """The last check of the third server has failed, and the fourth one is withheld. Both are up."""
     workers, changed = Mock(runs_checks=True), Mock()
     workers.snapshot.return_value = b"first"
     workers.read_snapshot = AsyncMock(
