@@ -344,8 +344,8 @@ class Worker:
                     self.open_fifos.reopen(path, is_replaced)
             case NoteDirectorConnected():
                 self._role.note_director_connected()
-            case SendGarps(instance):
-                self._role.send_garps(instance)
+            case SendGarps(instance, after_conflict):
+                self._role.send_garps(instance, after_conflict)
             case NoteCopies(instance):
                 self._role.note_copies(instance)
             case NoteDhcpClient(failed):

@@ -16,12 +16,13 @@ import time
 from collections.abc import Callable, Collection, Coroutine, Iterable
 from contextlib import suppress
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.errors import KernelError
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.runtime.helper_process import run_program
+from pyvrrp.runtime.messages import SendGarps
 from pyvrrp.supervision.part import Part
 from pyvrrp.time_units import SECOND
 
@@ -53,6 +54,8 @@ RESOLVED_AFTER_SECONDS: Final = 300.0
 """Seconds without a conflict until the log says that it is over. So a machine that comes and goes is logged once."""
 _NOT_RECEIVED: Final = frozenset({"advert_sent", "become_master", "release_master", "pri_zero_sent"})
 """The counters that grow without received packets."""
+_Other: TypeAlias = tuple[str, bool, str, list[str]]
+"""The fields of `neighborhood.Other`. The supervisor does not import that module."""
 
 
 class Conflicts(Part):
@@ -75,6 +78,10 @@ class Conflicts(Part):
         """By instance."""
         self._logged: dict[str, float] = {}
         """The instances with a conflict in the log, and when it was found last (CLOCK_MONOTONIC)."""
+        self._contested: dict[str, set[str]] = {}
+        """By instance: the VIPs that another machine had, and that were not announced since."""
+        self._unasked: set[str] = set()
+        """The addresses about which the last search knows nothing."""
         self._limits = NO_LIMITS
         self._ask_first: list[str] = []
         """See `neighborhood.Pacing.first`."""
@@ -125,22 +132,40 @@ class Conflicts(Part):
     async def _find(self, masters: list[InstanceSnapshot]) -> dict[str, str]:
         """The conflicts, by instance. A master whose advertisements arrive does not count: the worker handles it."""
         seconds = min(_SCAN_MAX_SECONDS, max(SECOND, *(master.advert_int for master in masters)) * 2.5 / SECOND)
-        if await self._is_quiet(masters, seconds) or not await self._search(masters, seconds):
+        suspects = [] if await self._is_quiet(masters, seconds) else await self._search(masters, seconds)
+        self._announce_free(suspects)
+        if not suspects:
             return {}
         before = {master.name: master for master in _masters(await self._workers.read_instances())}
         others = await self._search(list(before.values()), seconds) if before else []
         after = {master.name: master for master in _masters(await self._workers.read_instances())}
-        return {
-            name: text
-            for name, is_master, text in others
+        conflicts = [
+            (name, text, addresses)
+            for name, is_master, text, addresses in others
             if name in after
             and after[name].second_master_address is None
             and (not is_master or _received(before[name]) == _received(after[name]))
-        }
+        ]
+        for name, _, addresses in conflicts:
+            self._contested.setdefault(name, set()).update(addresses)
+        return {name: text for name, text, _ in conflicts}
+
+    def _announce_free(self, others: list[_Other]) -> None:
+        """Announce each VIP whose conflict has ended, because routers keep the other MAC address for up to hours.
+
+        During a conflict, announcements would only move the clients back and forth.
+        """
+        taken = {address for *_, addresses in others for address in addresses}
+        for name, contested in list(self._contested.items()):
+            if free := contested - taken - self._unasked:
+                self._workers.send(SendGarps(name, frozenset(free)), "vrrp")
+                contested -= free
+            if not contested:
+                del self._contested[name]
 
     async def _is_quiet(self, masters: list[InstanceSnapshot], seconds: float) -> bool:
         """Whether the program would find nothing. In doubt, it must run."""
-        if self._found or self._limits.longest:  # only the program can keep a limit, because that decodes frames
+        if self._contested or self._limits.longest:  # only the program can keep a limit, because that decodes frames
             return False
         from pyvrrp.reachability.places import places_of  # a backup needs neither module
         from pyvrrp.reachability.quiet_network import is_quiet
@@ -151,8 +176,8 @@ class Conflicts(Part):
         except (KernelError, OSError):
             return False
 
-    async def _search(self, masters: list[InstanceSnapshot], seconds: float) -> list[tuple[str, bool, str]]:
-        """Return what the program finds: the fields of `neighborhood.Other`. Raises OSError if it cannot run."""
+    async def _search(self, masters: list[InstanceSnapshot], seconds: float) -> list[_Other]:
+        """Return what the program finds. Raises OSError if it cannot run."""
         asking_seconds = max(_SCAN_MAX_SECONDS, _MIN_ARP_INTERVALS * self._limits.longest / SECOND)
         order = (list(map(_for_search, masters)), seconds, asdict(self._limits), asking_seconds, self._ask_first)
         async with asyncio.timeout(asking_seconds + _SCAN_MAX_SECONDS), run_program(PROGRAM) as process:
@@ -161,12 +186,13 @@ class Conflicts(Part):
             answer = await process.stdout.readline()
         if not answer:
             raise ChildProcessError(errno.ECHILD, "it has ended")
-        found, ask_first = json.loads(answer)
-        self._ask_first = list(map(str, ask_first))
-        return [(str(name), bool(is_master), str(text)) for name, is_master, text in found]
+        found, ask_first, unasked = json.loads(answer)
+        self._ask_first, self._unasked = list(map(str, ask_first)), set(map(str, unasked))
+        return [(str(name), bool(is_master), str(text), list(map(str, vips))) for name, is_master, text, vips in found]
 
     def _note(self, found: dict[str, str], masters: Collection[str]) -> None:
         self._found, now = found, time.monotonic()
+        self._contested = {name: vips for name, vips in self._contested.items() if name in masters}
         for name, text in found.items():
             if name not in self._logged:
                 self._log(Level.ERROR, f"({name}) {text}")

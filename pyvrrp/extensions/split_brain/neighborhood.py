@@ -32,6 +32,8 @@ class Other(NamedTuple):
     is_master: bool
     """It advertises."""
     text: str
+    addresses: list[str]
+    """The VIPs of the instance that other machines have."""
 
 
 @mutable
@@ -43,6 +45,8 @@ class Pacing:
     """The time for the questions."""
     first: list[str] = field(default_factory=list)
     """The addresses to begin with. `look` replaces them by those for the next search."""
+    unasked: list[str] = field(default_factory=list)
+    """The addresses for which the search had no time."""
 
     def in_order(self, places: Collection[Place]) -> list[Place]:
         ranks = {address: rank for rank, address in enumerate(self.first)}
@@ -52,6 +56,7 @@ class Pacing:
         """The next search begins with the conflicts, and then with the addresses that have waited longest."""
         ordered = dict.fromkeys([*neighborhood.answers, *neighborhood.unasked, *places])
         self.first = [str(address) for _, address in ordered] if self.limits.longest else []
+        self.unasked = [str(address) for _, address in neighborhood.unasked]
 
 
 def look(masters: list[Master], seconds: float, pacing: Pacing | None = None) -> list[Other]:
@@ -84,12 +89,16 @@ def look(masters: list[Master], seconds: float, pacing: Pacing | None = None) ->
                     adverts[master.name, seen.source] += 1
     pacing.prepare_next(questions, neighborhood)
     why = "is MASTER too, but this machine drops its advertisements: run pyvrrp doctor here"
-    found = {name: Other(name, True, f"{source} {why}") for (name, source), count in adverts.items() if count >= STEADY}
+    vips = {master.name: [address for _, address in master.vips] for master in masters}
+    steady = [sender for sender, count in adverts.items() if count >= STEADY]
+    found = {name: Other(name, True, f"{source} {why}", vips[name]) for name, source in steady}
     for (device, address), mac in neighborhood.answers.items():
         text = f"another machine has {address}, too: its MAC address is {mac.hex(':')}"
         if (own := clones.get((places[device, address], mac))) not in (None, address):
             text += f". It also has {own}, the own address of this machine: give one of them another address"
-        found.setdefault(places[device, address], Other(places[device, address], False, text))
+        other = found.setdefault(places[device, address], Other(places[device, address], False, text, []))
+        if not other.is_master:
+            other.addresses.append(str(address))
     return list(found.values())
 
 
@@ -99,7 +108,7 @@ def main() -> None:
     found: list[Other] = []
     with suppress(KernelError):  # a capability is missing
         found = look(list(map(Master._make, masters)), seconds, pacing)
-    sys.stdout.write(json.dumps((found, pacing.first)))
+    sys.stdout.write(json.dumps((found, pacing.first, pacing.unasked)))
 
 
 if __name__ == "__main__":

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.findings import NFT
-from tests.topology.helpers.lab import VIP_2, Lab, instance
+from tests.topology.helpers.lab import VIP, VIP_2, Lab, instance
 
 pytestmark = pytest.mark.root
 
@@ -38,6 +40,18 @@ def test_machines_that_have_the_addresses_too(lab: Lab, device: str) -> None:
         "V6": f"another machine has {SIX}, too: its MAC address is {mac}",
     }
     lab.stop("d2")
+    before = len(daemon.log())
     for address in (f"{VIP_2}/24", f"{SIX}/64"):
         other.run("ip", "addr", "del", address, "dev", "eth0")
     lab.until(lambda: not found(), within=60, what="no conflict is left")
+
+    def announced() -> list[str]:
+        return sorted(
+            re.findall(
+                r"Sending (?:gratuitous ARP|unsolicited Neighbour Advert) on \S+ for (\S+)", daemon.log()[before:]
+            )
+        )
+
+    lab.until(
+        lambda: announced() == sorted([VIP, VIP_2, SIX]), lasting=0.5, what="each of these VIPs is announced once"
+    )

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from dataclasses import replace
 from ipaddress import ip_address
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -11,6 +13,7 @@ from pyvrrp.extensions.split_brain.conflicts import FIRST_SCAN_SECONDS, RESOLVED
 from pyvrrp.extensions.split_brain.neighborhood import Pacing
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.time_units import SECOND
+from tests.unit.observe.helpers.example_status import MASTER
 
 
 def test_a_machine_that_comes_and_goes_is_logged_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -34,6 +37,65 @@ def test_a_machine_that_comes_and_goes_is_logged_once(monkeypatch: pytest.Monkey
     assert lines(120 + RESOLVED_AFTER_SECONDS, {}, masters="") == [], "the other machine has the addresses now"
     assert lines(130 + RESOLVED_AFTER_SECONDS, other) == ["(V) another machine"]
     assert history.note.call_count == 4
+
+
+A, B = "192.0.2.10", "fd00::10"
+
+
+class ScannedMaster:
+    """A master whose searches find what the test says."""
+
+    def __init__(self) -> None:
+        self.instance = replace(MASTER, name="V", source_address="192.0.2.1", second_master_address=None)
+        self.workers = Mock(
+            instances=lambda: [self.instance], read_instances=AsyncMock(side_effect=lambda: [self.instance])
+        )
+        self.conflicts = Conflicts(self.workers, Mock(), Mock(), Mock())
+        self.conflicts._schedule_scan = Mock()
+        self.conflicts._is_quiet = AsyncMock(return_value=False)
+
+    async def scan(self, *taken: str, unasked: Collection[str] = ()) -> list[set[str]]:
+        """Return the addresses in each order to announce."""
+        self.conflicts._search = AsyncMock(return_value=[("V", False, "a conflict", list(taken))] if taken else [])
+        self.conflicts._unasked = set(unasked)
+        self.workers.send.reset_mock()
+        await self.conflicts._scan()
+        return [set(call.args[0].after_conflict) for call in self.workers.send.call_args_list]
+
+
+async def test_each_vip_is_announced_once_after_its_conflict() -> None:
+    master = ScannedMaster()
+    assert await master.scan() == []
+    assert await master.scan(A, B) == await master.scan(A, B) == []
+    assert await master.scan(B) == [{A}]
+    assert await master.scan(B) == []
+    assert await master.scan() == [{B}]
+    assert await master.scan() == []
+
+
+async def test_a_conflict_does_not_end_because_the_search_had_no_time() -> None:
+    master = ScannedMaster()
+    await master.scan(A, B)
+    assert await master.scan(A, unasked=[B]) == []
+    assert await master.scan() == [{A, B}]
+
+
+async def test_a_conflict_does_not_end_because_the_worker_sees_the_other_master() -> None:
+    master = ScannedMaster()
+    await master.scan(A)
+    master.instance = replace(master.instance, second_master_address="192.0.2.2")
+    assert await master.scan(A) == []
+    assert not master.conflicts.reports
+    assert await master.scan() == [{A}]
+
+
+async def test_a_conflict_is_forgotten_when_the_instance_is_no_longer_master() -> None:
+    master = ScannedMaster()
+    await master.scan(A)
+    instance, master.instance = master.instance, replace(master.instance, state="BACKUP")
+    assert await master.scan() == []
+    master.instance = instance
+    assert await master.scan() == []
 
 
 def test_daemons_that_take_over_together_do_not_search_together(monkeypatch: pytest.MonkeyPatch) -> None:
