@@ -36,7 +36,7 @@ def restart(
         if plan and json_output:
             return _print_json_plan(daemon)
         planned = ask_for_reload(daemon.path, daemon.status, plan=True, previous=False)
-        if plan or planned.changes or planned.applied is False:
+        if plan or planned.changes or planned.ended_changes or planned.applied is False:
             print_plan(planned, previous=False, status=daemon.status)
         if plan:
             program = _ask_for_program(daemon)

@@ -128,6 +128,29 @@ class NotPassed:
 
 
 @frozen(kw_only=True)
+class EndedChange:
+    """A change of `pyvrrp server` that a reload ends."""
+
+    server: str
+    """Address and port of the real server."""
+    virtual_server: str
+    """Its pool."""
+    weight: int | None
+    """The weight that the command had given it; null if the command had removed it."""
+    is_added: bool
+    """Whether the command had added it."""
+    reason: str
+    """Why the change ends."""
+
+    def describe(self) -> str:
+        if self.weight is None:
+            change = "removed from"
+        else:
+            change = "added to" if self.is_added else f"with weight {self.weight} in"
+        return f"{self.server} {change} {self.virtual_server}: {self.reason}"
+
+
+@frozen(kw_only=True)
 class ReloadReport:
     """The answer of `pyvrrp reload --json`."""
 
@@ -152,6 +175,8 @@ class ReloadReport:
     `TCP_CHECK of 10.0.0.1:80 in TCP 192.0.2.10:80`."""
     not_passed: tuple[NotPassed, ...] = ()
     """With `--wait`: all trackers and health checks that have not passed, also unchanged ones."""
+    ended_changes: tuple[EndedChange, ...] = ()
+    """The changes of `pyvrrp server` that the reload ends."""
 
     @property
     def new_failures(self) -> list[NotPassed]:

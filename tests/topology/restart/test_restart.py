@@ -216,6 +216,20 @@ def test_systemd_restarts_a_master(lab: Lab, jobs: Path) -> None:
     assert not lab.hosts["d1"].holds(VIP)
 
 
+@pytest.mark.release
+def test_the_kept_state_has_the_unsaved_settings(lab: Lab, program: Path, jobs: Path, monkeypatch) -> None:
+    (lab.directory / "no folder").touch()
+    monkeypatch.setenv("STATE_DIRECTORY", str(lab.directory / "no folder" / "state"))
+    conf = "global_defs {\n keep_state_on_restart\n}\n" + instance(interval=1)
+    lab.start("d1", OURS, conf)
+    said = run_command(lab.daemons["d1"].socket, "failover", {"name": "VI_1", "force": True})
+    assert lab.daemons["d1"].show()["daemon"]["unsaved"], said
+    jobs.write_text(" 42 pyvrrp.service restart running\n")
+    assert lab.daemons["d1"].stop(within=60) == 0
+    lab.start("d1", OURS, conf)
+    assert lab.daemons["d1"].instance("VI_1")["failover"] == "forced"
+
+
 def test_a_kept_address_is_removed_if_no_worker_starts(lab: Lab, program: Path, jobs: Path) -> None:
     """The other director takes over meanwhile."""
     conf = "global_defs {\n keep_state_on_restart\n}\n" + instance(priority=150, interval=1)

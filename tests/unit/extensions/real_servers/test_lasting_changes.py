@@ -9,10 +9,14 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.cli.reload import print_plan
 from pyvrrp.core.notes import Level
+from pyvrrp.daemon.commands import reload as reload_command
 from pyvrrp.extensions.real_servers.server_command import run
+from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.views import notes
+from pyvrrp.reload_plan.plan import ReloadReport
 from pyvrrp.supervision.reload.server_overrides import PoolChanges, follow
 from tests.linear import Life, assert_linear
 from tests.unit.config.helpers.files import loaded
@@ -95,6 +99,27 @@ def test_an_edited_weight_ends_only_the_change_of_its_server(running: Running, u
     assert f"have ended for {A}: the file has another weight" in str(running.log.call_args_list)
     use(running, FILE)
     assert weights(running) == {A: 3, C: 2}
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "lines"),
+    [
+        ("weight 2", "weight 4", [f"{B} with weight 7 in 192.0.2.10:80: the file has another weight"]),
+        (WEB, "", [f"{C} added to 192.0.2.10:80: the file no longer has", f"{A} removed from", f"{B} with weight 7"]),
+        (SECOND, "", [f"{C} added to 192.0.2.10:80: the file has other servers", f"{A} removed", f"{B} with weight"]),
+    ],
+    ids=["weight", "pool", "server"],
+)
+def test_a_reload_and_its_plan_name_each_change_that_ends(running: Running, old, new, lines, capsys) -> None:
+    for command in (("add", C), ("remove", A), ("weight", B, 7)):
+        running.command(*command, save=False)
+    Path(running.file).write_text(FILE.replace(old, new, 1))
+    planned, done = (asyncio.run(reload_command.run(running, {"plan": plan})) for plan in (True, False))
+    assert planned["ended_changes"] == done["ended_changes"]
+    assert len(done["ended_changes"]) == len(lines)
+    print_plan(from_json(ReloadReport, planned), previous=False)
+    said = " ".join(capsys.readouterr().out.split())
+    assert all(line in said for line in ("These changes of pyvrrp server end:", *lines)), said
 
 
 @pytest.mark.parametrize("command", [("add", D), ("remove", B), ("weight", B, 7), ("weight", C, 7)])

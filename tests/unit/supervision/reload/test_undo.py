@@ -47,7 +47,7 @@ async def test_it_keeps_later_commands(director: SlowWorkers, save: bool, restar
     for _ in range(restarts):
         director.restart()
     await director.server("remove", B, save=save)
-    assert (await director.ask("reload", previous=True))["applied"]
+    assert (await director.ask("reload", previous=True))["ended_changes"] == []
     assert director.serving() == {A: 7, C: 6, D: 5}
 
 
