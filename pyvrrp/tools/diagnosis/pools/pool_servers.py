@@ -159,7 +159,8 @@ def _pools(status: Status) -> Iterable[VirtualServerSnapshot]:
 def _gets_clients(server: RealServerSnapshot) -> bool:
     """Whether it is in use, and no check is about to remove it."""
     passes_checks = server.alive and all(check.last_error is None for check in server.checkers)
-    return passes_checks and server.weight > 0 and not server.drained and not server.sorry
+    has_weight = server.weight > 0 and not server.drained and server.withheld_since is None
+    return passes_checks and has_weight and not server.sorry
 
 
 def _port(frontend: Frontend) -> Port | None:

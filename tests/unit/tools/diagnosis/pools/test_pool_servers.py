@@ -77,7 +77,14 @@ def test_a_healthy_pool(network: SimpleNamespace, kind: str, asked: Sequence[obj
 
 
 @pytest.mark.parametrize(
-    "state", [{"alive": False}, {"drained": True}, {"weight": 0}, {"checkers": (Mock(last_error="refused"),)}]
+    "state",
+    [
+        {"alive": False},
+        {"drained": True},
+        {"weight": 0},
+        {"withheld_since": 1},
+        {"checkers": (Mock(last_error="refused"),)},
+    ],
 )
 def test_a_server_that_gets_no_clients_is_not_asked(network: SimpleNamespace, state: dict[str, Any]) -> None:
     assert survey(network, site(**state), ANSWERED, SILENT) == Survey()
