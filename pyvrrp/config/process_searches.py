@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import re
-import shlex
-from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-GREPS: Final = ("grep", "egrep", "fgrep")
+from pyvrrp.config.shell_commands import GREPS, operands_of, options_of, pipelines
+
 _NAME_MAX: Final = 15
 """The kernel shortens the name of a process to this length."""
-_STAGE: Final = r"""(?:'[^'\n]*'|"[^"\n]*"|[<>]&|&>|[^|;&()`\n'"])*"""
-"""One command of a pipeline."""
-_REDIRECTION: Final = r"(?:(?<!\S)\d|&)?>[>&]?\s*[\w/.$-]+"
 _ASSIGNMENT: Final = (
     r"""(?m)^\s*(?:(?:export|local|readonly) +)?([A-Za-z_]\w*)=(["']?)([\w.:/@\[\] -]+)\2\s*(?:[;#]|$)"""
 )
@@ -46,29 +42,6 @@ def with_values(script: str, arguments: Sequence[str] = ()) -> str:
 
     script = expand(script.replace("\\\n", " "), {str(number): word for number, word in enumerate(arguments, 1)})
     return expand(script, {name: value for name, _, value in re.findall(_ASSIGNMENT, script)})
-
-
-def pipelines(script: str, programs: str) -> Iterator[list[list[str]]]:
-    """The words of each command in the pipelines that begin with a program that matches `programs`."""
-    for found in re.finditer(rf"(?<![\w.-])(?:{programs})(?=[ \t|]){_STAGE}(?:\|(?!\|){_STAGE})*", script):
-        try:
-            stages = [
-                shlex.split(re.sub(_REDIRECTION, "", text), comments=True) for text in re.findall(_STAGE, found[0])
-            ]
-        except ValueError:
-            continue
-        yield [[words[0].rpartition("/")[2], *words[1:]] for words in stages if words]
-
-
-def options_of(words: Sequence[str]) -> str:
-    """The letters of the options of a command."""
-    letters = {"--full": "f", "--exact": "x", "--count": "c", "--quiet": "q", "--invert-match": "v"}
-    return "".join(letters.get(word, "" if word[1:2] == "-" else word[1:]) for word in words if word.startswith("-"))
-
-
-def operands_of(words: Sequence[str]) -> list[str]:
-    """The words of a command that are neither options nor the numbers for those of grep."""
-    return [word for before, word in pairwise(words) if word[:1] != "-" and before not in ("-m", "-A", "-B", "-C")]
 
 
 def matches(pattern: str, text: str, options: str = "") -> bool:

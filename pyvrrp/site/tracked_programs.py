@@ -6,7 +6,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final, NamedTuple
 
-from pyvrrp.config.process_searches import GREPS, matches, operands_of, options_of, pipelines
+from pyvrrp.config.process_searches import matches
+from pyvrrp.config.shell_commands import GREPS, operands_of, options_of, pipelines
 from pyvrrp.core.tracking.process import NAME_MAX, ProcessMachine
 from pyvrrp.kernel.sockets.listeners import Listener, Process
 from pyvrrp.model.config import Config

@@ -11,6 +11,7 @@ from typing import Final, TypeAlias
 from pyvrrp.config.language.commands import split_command, words_in_newer_keepalived
 from pyvrrp.config.process_searches import Process, finds_itself, with_values
 from pyvrrp.config.scripts import ScriptKind, ScriptUse
+from pyvrrp.config.shell_commands import without_excluded
 from pyvrrp.config.useless_checks import LINE_MAX, why_it_ends_well, why_it_succeeds
 from pyvrrp.core.lvs.nftables_marks import MarkAllocator
 from pyvrrp.errors import ConfigProblem, Severity
@@ -31,8 +32,8 @@ from pyvrrp.tools.diagnosis.findings.evidence import Finding, Observation, track
 from pyvrrp.tools.diagnosis.findings.finding import finding
 from pyvrrp.tools.diagnosis.pools.ipvsadm_commands import may_change
 
-_OTHER_USES: Final = r"""(?<!>)(?<!> )(?<!grep -v )(?<!grep -v ["'])(?<!logger -t )"""
-"""After these, the name is that of a log or of something that a search leaves out."""
+_OTHER_USES: Final = r"""(?<!>)(?<!> )(?<!logger -t )"""
+"""After these, the name is that of a log."""
 _NAME: Final = rf"{_OTHER_USES}(?<![\w/.-])(?:/\S*/)?keepalived(?:\.service)?(?![\w/.-])"
 _SEARCHED: Final = rf"(?:{_NAME}|{_OTHER_USES}(?<![\w/.-])(?:\[k\]eepalived?|keepalive)(?![\w/.-]))"
 """The name in a pattern."""
@@ -98,7 +99,7 @@ def other_names(case: Case) -> Iterator[ConfigProblem]:
     by_name = "|".join(f"(?!{missing})(?:{_BY_NAME[kind]})" for kind in case.programs.unlike_keepalived) or _NOTHING
     for use in case.loaded.scripts:
         for path, text in _with_called_scripts(case, use.command.words):
-            if (found := _find_name(text, by_name)) is not None:
+            if (found := _find_name(without_excluded(text, _SEARCHED), by_name)) is not None:
                 line, match, ends = found
                 message = (
                     f"{_quote_command(use, path, line, match)} does not find pyvrrp, which runs under another name"

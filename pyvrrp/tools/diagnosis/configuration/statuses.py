@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
 
-from pyvrrp.config.process_searches import GREPS, operands_of
+from pyvrrp.config.shell_commands import GREPS, all_pipelines, operands_of
 from pyvrrp.config.useless_checks import GIVES_UP_VIPS
 
 _CONTAINERS: Final = r"(?:docker|podman|nerdctl|crictl)"
@@ -55,16 +54,12 @@ _OPPOSITES: Final = {
     "connected": "disconnected",
 }
 """Words that a search for the first one finds, too."""
-_KEYWORDS: Final = frozenset(
-    {"if", "elif", "then", "else", "fi", "while", "until", "do", "done", "!", "{", "}", "time"}
-)
 _NEUTRAL: Final = r"(?:exit|return|true|:|echo|printf|sleep|logger|set|export|cd|exec|\w+=.*)(?: .*)?"
 """Commands that decide nothing themselves."""
 _SLEEP: Final = r"""\bsleep +["']?(?P<number>\d*\.?\d+)(?P<unit>[smh]?)\b"""
 _SECONDS: Final = {"": 1, "s": 1, "m": 60, "h": 3600}
 _BRANCH: Final = r"(?:^|(?<=[;\n]))[ \t]*(?P<keyword>then|elif|else|fi|case|esac|exit)\b|(?P<next_case>;;)"
 _BACKGROUND: Final = r"(?m)(?:\([^()]*\)|\{[^{}]*\}|\bsleep +[\w.]+|^.*)[^;&|\n]{0,99}(?:2>&1 *)?(?<!&)&[ \t]*$"
-_SEPARATORS: Final = frozenset({";", "&&", "||", "|", "&", "(", ")", ";;", "|&"})
 
 
 class _Command(NamedTuple):
@@ -160,14 +155,6 @@ def _finds_the_opposite(commands: list[_Command]) -> tuple[str, str] | None:
 
 def _commands(script: str) -> Iterator[_Command]:
     """The simple commands of a shell script. Raises ValueError."""
-    for line in script.replace("\\\n", " ").splitlines():
-        lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
-        lexer.whitespace_split = True
-        words: list[str] = []
-        for word in (*lexer, ";"):
-            if word not in _SEPARATORS:
-                words += [word] if words or word not in _KEYWORDS else []
-            elif words:
-                program = words[0].rpartition("/")[2] if "=" not in words[0] else words[0]
-                yield _Command((program, *words[1:]), is_read=word in ("|", "|&"))
-                words = []
+    for *read, last in all_pipelines(script):
+        yield from (_Command(tuple(words), is_read=True) for words in read)
+        yield _Command(tuple(last), is_read=False)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from pyvrrp.config.process_searches import pipelines
+from pyvrrp.config.shell_commands import pipelines
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.scripts import PROCESS_SEARCHES
 from pyvrrp.model.tracked import Tracker

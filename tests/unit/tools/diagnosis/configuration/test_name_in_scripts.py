@@ -93,12 +93,28 @@ def test_a_message_or_a_script_for_both_daemons_stops_no_start(conf: str, script
     [
         "systemctl start nginx >>/var/log/keepalived 2>&1",
         "ps aux | grep nginx | grep -v keepalived | awk '{print $2}' | xargs kill",
+        "ps aux | grep nginx | grep -Ev 'grep|keepalived'",
+        'ps aux | egrep -iv "keepalived|grep" | grep -c nginx',
+        "ps aux | grep nginx | grep -v -e grep -e keepalived",
+        "ps aux | /bin/grep --invert-match '[k]eepalived' | grep -q nginx",
         "ps -C nginx | logger -t keepalived",
         "for file in /etc/keepalived/*; do pkill -f $file; done",
     ],
 )
 def test_the_name_can_mean_something_else(script: str) -> None:
     assert severities(CHECK, script) == []
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        "ps aux | grep -v grep | grep -q keepalived",
+        "ps aux | grep keepalived | grep -Ev 'grep|keepalived -t'",
+        "ps aux | grep -E 'nginx|keepalived' | grep -v grep",
+    ],
+)
+def test_a_search_counts_beside_one_that_leaves_lines_out(script: str) -> None:
+    assert severities(CHECK, script) == [Severity.WARNING]
 
 
 def test_a_script_counts_only_if_an_instance_or_its_group_tracks_it() -> None:
