@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import socket
 from contextlib import ExitStack, closing, suppress
+from functools import lru_cache
 from struct import Struct
 from typing import Final
 
@@ -15,7 +16,7 @@ from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attributes
 from pyvrrp.kernel.sysctl import conntrack_size
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import AF_INET, AF_INET6
-from pyvrrp.time_units import SECOND, Micros
+from pyvrrp.time_units import MILLISECOND, SECOND, Micros
 
 TABLE_IS_FULL: Final = errno.ENOSPC
 """The errno of `explain_drop`. The kernel returns EPERM, as for the firewall."""
@@ -28,13 +29,15 @@ _ENTRIES: Final = Struct("=4xI")
 _FORCED_RUNS, _OVERFLOWS = Struct("=72xQ"), Struct("=80xQ")
 """struct ndt_stats: how often the table had more than gc_thresh2 entries, and how often it has refused one."""
 _RECENT: Final = 10 * SECOND
+_SHARED_FOR: Final = 20 * MILLISECOND
+"""Health checks share a reading for so long. Thousands can time out together."""
 _PROBES: Final = 16
 """Whether the kernel can evict an entry for a new connection depends on its ports, so one probe says little."""
 
 
 def read_tables() -> tuple[KernelTable, ...]:
     """The tables that this kernel has."""
-    return tuple(filter(None, (read_conntrack(), *map(read_neighbors, NEIGHBORS))))
+    return tuple(filter(None, (read_conntrack(), *(_neighbor_tables.read(tuple(NEIGHBORS)) or ()))))
 
 
 def read_conntrack() -> KernelTable | None:
@@ -67,6 +70,19 @@ def read_neighbors(version: int) -> KernelTable | None:
         # More entries can only be permanent ones, or those of a routing daemon. They do not count for the limit.
         entries = min(entries, *_NUMBER.unpack(found[_THRESH2]))
     return KernelTable(NEIGHBORS[version], entries, limit) if limit else None
+
+
+def _read_neighbor_tables(versions: tuple[int, ...]) -> list[KernelTable | None]:
+    return [read_neighbors(version) for version in versions]
+
+
+_neighbor_tables: Final = network_lock.Readings(_read_neighbor_tables)
+"""One thread reads them all, because its start costs more than a reading."""
+
+
+@lru_cache(maxsize=2)
+def _shared_reading(version: int, _period: int) -> KernelTable | None:
+    return read_neighbors(version)
 
 
 def count_conntrack_drops() -> int | None:
@@ -108,7 +124,7 @@ _drops: Final = {name: _Drops() for name in (CONNTRACK, *NEIGHBORS.values())}
 def dropping_table(name: str) -> KernelTable | None:
     """The table with this name, if it can be the reason why a packet of the last seconds has not left."""
     version = 4 if name == NEIGHBORS[4] else 6
-    table = read_conntrack() if name == CONNTRACK else read_neighbors(version)
+    table = read_conntrack() if name == CONNTRACK else _shared_reading(version, monotonic() // _SHARED_FOR)
     if table is None or not table.is_nearly_full:  # it gains and loses entries quickly
         return None
     has_dropped = _drops[name].are_recent(count_conntrack_drops() if name == CONNTRACK else _count_overflows(version))
