@@ -10,6 +10,7 @@
 | when a check runs, and what its result means; identical checks run once | `check_schedule`, `shared_checks` |
 | HTTP checks; MISC_CHECK; FILE_CHECK and BFD_CHECK | `http_schedule`, `script_schedule`, `tracked_checks` |
 | no new clients for a port that accepts none; when to probe it | `withholding`, `probe_schedule` |
+| the checks that only keep their last results | `kept_results` |
 | **The kernel** | |
 | the IPVS table as a value; keeping it as wanted; describing differences | `ipvs_table`, `reconciler`, `drift` |
 | timeouts and the sync daemon; firewall marks of groups | `ipvs_settings`, `nftables_marks` |
