@@ -70,16 +70,18 @@ def test_only_the_connections_of_the_dead_server_end_on_both_sides(tmp_path: Pat
 @pytest.mark.parametrize("method", ["NAT", "DR"])
 @pytest.mark.parametrize("more", ["inhibit_on_failure", ""])
 def test_a_server_with_a_firewall_ends_its_sessions(tmp_path: Path, method: str, more: str) -> None:
-    """Only the SYN passes that firewall. Without `inhibit_on_failure`, the server has left the table meanwhile."""
+    """It drops the plain ACK. Without `inhibit_on_failure`, the server has left the table meanwhile."""
     with closing(LastingBed(tmp_path, method)) as bed:
         bed.start_pools(bed.pool(more=more))
-        only_syn = "INPUT -p tcp --tcp-flags SYN,RST NONE -j DROP"
         clients = bed.open()
         bed.until_tracked(3)
         bed.set_cable("rs1", up=False)
         bed.until_reset(clients.pop("rs1"))
         assert bed.sessions("rs1")
-        bed.servers["rs1"].run("iptables-legacy", "-A", *only_syn.split(), "-s", CLIENT)
+        server, ingress = bed.servers["rs1"], f"dev {'eth1' if method == 'NAT' else 'eth0'} ingress"
+        plain_ack = f"match ip src {CLIENT}/32 match u8 0x10 0xff at 33"
+        server.run(*f"tc qdisc add {ingress}".split())
+        server.run(*f"tc filter add {ingress} protocol ip u32 {plain_ack} action drop".split())
         bed.set_cable("rs1", up=True)
         bed.until(lambda: not bed.sessions("rs1"), what="the server ends its session")
         assert [ask(client) for client in clients.values()] == list(clients)
