@@ -228,7 +228,7 @@ def test_a_dead_server_fails_during_a_flood(lab: Lab) -> None:
         tables.shrink_conntrack(FLOODED)
         flood(director)
         outcomes = run_checks(director, "192.0.2.99", 80)
-    assert [type(outcome) for outcome in outcomes] == 6 * [CheckFailed]
+    assert [isinstance(outcome, CheckFailed) for outcome in outcomes] == 6 * [True]
 
 
 @pytest.mark.parametrize("table", ["conntrack", "neighbors"])
@@ -244,7 +244,8 @@ def test_a_server_that_answers_no_arp_request_fails_although_no_check_leaves(lab
         director.set_sysctls("net.ipv4.neigh.eth0.mcast_solicit=100")  # the checks end before the kernel gives up
 
         def all_fail() -> bool:
-            return [type(outcome) for outcome in run_checks(director, "192.0.2.99", 80)] == 6 * [CheckFailed]
+            outcomes = run_checks(director, "192.0.2.99", 80)
+            return [isinstance(outcome, CheckFailed) for outcome in outcomes] == 6 * [True]
 
         lab.until(all_fail, what="each check fails")
 
@@ -259,7 +260,7 @@ def test_a_router_that_is_silent_fails_the_checks_although_none_leaves(lab: Lab,
 
     def all_are(kind: type) -> bool:
         outcomes = run_checks(director, server, 80, source=lab.address("d1"))
-        return [type(outcome) for outcome in outcomes] == 6 * [kind]
+        return [isinstance(outcome, kind) for outcome in outcomes] == 6 * [True]
 
     with FullTables() as tables:
         tables.fill_conntrack(director)
@@ -276,7 +277,7 @@ def test_a_neighbor_table_that_refuses_no_entry_is_no_excuse(lab: Lab) -> None:
 
     def connections_fail() -> bool:
         early, late, *_, script = run_checks(director, "198.51.100.9", 80)
-        return {type(outcome) for outcome in (early, late, script)} == {CheckFailed}
+        return all(isinstance(outcome, CheckFailed) for outcome in (early, late, script))
 
     with FullTables() as tables:
         tables.crowd_neighbors(director)

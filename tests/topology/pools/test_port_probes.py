@@ -117,6 +117,15 @@ async def test_they_leave_as_the_check_does(site: DirectorAndServer, version: in
         await site.finds(PortState.ACCEPTS)
 
 
+async def test_they_notice_a_limit_for_each_address(site: DirectorAndServer) -> None:
+    rule(site.server, "input", "tcp flags == syn limit rate over 1/second burst 1 packets drop")
+    with closing(site.probes), site.listen():
+        site.start(4)
+        async with asyncio.timeout(stretched(20)):
+            while PortState.DROPS_SOME not in site.states:
+                await asyncio.sleep(0.02)
+
+
 @pytest.mark.parametrize("kind", [TcpCheck, HttpCheck, SslCheck, SmtpCheck])
 async def test_a_check_says_why_it_could_not_connect(site: DirectorAndServer, kind: type) -> None:
     async def outcome(address: str, **way: object) -> type:
