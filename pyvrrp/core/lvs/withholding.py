@@ -56,6 +56,8 @@ BAN_DELAY: Final[Micros] = 6 * SECOND
 BAN_PAUSE: Final[Micros] = 60 * MINUTE
 LOGGED_TIMES: Final = 3
 """How often the log says in `CALM` that the same server is withheld."""
+LOGGED_SERVERS: Final = 10
+"""How often it says that in a minute for all servers of a pool."""
 
 
 class Pool(Protocol):
@@ -95,6 +97,8 @@ class History:
     logged_since: Micros = 0
     logged_times: int = 0
     """How often it was withheld since `logged_since`."""
+    is_logged: bool = False
+    """The log has said so the last time."""
     doubt_ended: Micros = 0
     pause: Pause | None = None
     """The last pause of its probes."""
@@ -141,6 +145,8 @@ class Withholding:
     next_resume: Micros | None = None
     """When the first of these pauses ends, or earlier."""
     histories: dict[Endpoint, History] = field(default_factory=dict)
+    logged_at: list[Micros] = field(default_factory=list)
+    """When the log has lately said that a server is withheld."""
 
     def adopt(self, snapshots: Mapping[str, RealServerSnapshot], at: Micros) -> None:
         """Take over the state from an earlier worker process. Call `review` afterwards: probes then test it."""
@@ -150,7 +156,7 @@ class Withholding:
             if known.withheld_since is not None:
                 self.doubts[endpoint] = Doubt(known.withheld_since, known.withheld_reason or "", is_silent=False)
                 self.withheld[endpoint] = known.withheld_since
-                self.histories[endpoint] = History(known.withheld_since, 1)
+                self.histories[endpoint] = History(known.withheld_since, 1, is_logged=True)
             elif (until := known.probes_paused_until) is not None:
                 self.paused[endpoint] = until
                 self.histories[endpoint] = History(pause=Pause(until, max(FIRST_PAUSE, until - at)))
@@ -380,17 +386,22 @@ class Withholding:
     def _is_logged(self, endpoint: Endpoint) -> bool:
         """Whether the log has said that it is withheld this time."""
         history = self.histories.get(endpoint)
-        return history is not None and 0 < history.logged_times <= LOGGED_TIMES
+        return history is not None and history.is_logged
 
     def _log_withheld(self, endpoint: Endpoint, at: Micros, changes: Changes) -> None:
         history = self._history(endpoint)
         if not history.logged_times or at - history.logged_since >= CALM:
             history.logged_since, history.logged_times = at, 0
         history.logged_times += 1
-        if self._is_logged(endpoint):
+        self.logged_at = [time for time in self.logged_at if at - time < MINUTE]
+        history.is_logged = history.logged_times <= LOGGED_TIMES and len(self.logged_at) < LOGGED_SERVERS
+        if history.is_logged:
+            self.logged_at.append(at)
             why = self.doubts[endpoint].reason
             if history.logged_times == LOGGED_TIMES:
                 why += f" (the log tells this only {LOGGED_TIMES} times in {CALM // MINUTE} min)"
+            elif len(self.logged_at) == LOGGED_SERVERS:
+                why += f" (the log tells this only {LOGGED_SERVERS} times a minute for each pool)"
             changes.actions.append(self._log(endpoint, "gets no new clients", why))
 
     def _log_majority(self, changes: Changes) -> None:

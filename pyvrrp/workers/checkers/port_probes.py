@@ -55,10 +55,11 @@ class PortProbes:
     def _work(self) -> None:
         # The time comes first: a stall after reading the answers must not look like a silence of the servers.
         at = monotonic()
-        for answer in self._sender.receive():
-            self._schedule.answered(answer.sender, answer.sequence, accepts=answer.accepts, at=at)
-        for probe in self._schedule.advance(at):
-            self._send(probe, at)
+        self._receive(at)
+        if probes := self._schedule.advance(at):
+            for probe in probes:
+                self._send(probe, at)
+            self._receive(at)  # near servers have answered already, which saves a wake-up
         if results := self._schedule.take_results():
             self._report(PortsProbed(monotonic(), results))
         if self._schedule.is_idle:
@@ -67,6 +68,10 @@ class PortProbes:
             self._routes_expire = at + _ROUTE_AGE
             self._sender.forget_routes()
         self._set_timer(self._schedule.deadline())
+
+    def _receive(self, at: Micros) -> None:
+        for answer in self._sender.receive():
+            self._schedule.answered(answer.sender, answer.sequence, accepts=answer.accepts, at=at)
 
     def _send(self, probe: Probe, at: Micros) -> None:
         try:

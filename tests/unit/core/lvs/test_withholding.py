@@ -351,6 +351,18 @@ def test_a_server_that_flaps_floods_no_log() -> None:
     assert len(site.logged("new clients")) == 12
 
 
+def test_nor_do_many_servers_that_fail_together() -> None:
+    places = [endpoint(f"10.0.0.{number}:80") for number in range(1, 31)]
+    site = ProbedSite(pool(*map(server, places), redispatch=True))
+    site.run(0.1)
+    site.ports.update(dict.fromkeys(places[:15], refusing))
+    site.run(0.3)
+    assert site.weights == [0] * 15 + [1] * 15
+    site.ports.clear()
+    site.run(0.3)
+    assert len(site.logged("no new clients")) == len(site.logged("new clients again")) == 10
+
+
 @pytest.mark.parametrize(("rate", "burst"), [(1, 3), (2, 10), (3, 5), (4, 10), (5, 5)])
 def test_a_server_that_limits_each_address_stays_up(rate: int, burst: int) -> None:
     site = ProbedSite(pool(*(server(place, retry=1) for place in (RS1, RS2, RS3)), redispatch=True))
