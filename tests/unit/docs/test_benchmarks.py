@@ -101,3 +101,10 @@ def test_the_readme_has_the_rounded_figures_of_the_table() -> None:
     readme = " ".join((ROOT / "README.md").read_text().split())
     assert f"in {median(start, ours) / 1000:.1f} s instead of {median(start, keepalived) / 1000:.2f} s" in readme
     assert f"{median(memory, ours):.0f} MiB of memory instead of {median(memory, keepalived):.0f} " in readme
+    service, server = (median(f"the file of `init {option}`: memory", ours) for option in ("--service", "--server"))
+    assert f"{service:.0f} MiB for HAProxy, and {server:.0f} MiB for a web service" in readme
+
+
+def test_the_readme_has_the_measured_clients_of_a_stopped_server() -> None:
+    keepalived, ours = map(float, re.findall(r"(?m)^\| `lvs-nat` \| \S+ \| ([\d.]+) ", PAGE.read_text()))
+    assert f"| {keepalived:.0f} | **{ours:.0f}** |" in (ROOT / "README.md").read_text()
