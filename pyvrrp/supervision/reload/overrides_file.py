@@ -63,7 +63,7 @@ class Overrides:
         except OSError as error:
             self.is_unread, self.problem = True, f"cannot read {self.path}: {error.strerror}"
         else:
-            stored, damage = _parse(content)
+            stored, damage = parse_overrides(content)
             if damage is not None:
                 self.problem = f"cannot read {self.path}: {damage}"
                 names = (os.path.join(self._directory, f"{_SET_ASIDE}{number}") for number in count(1))
@@ -227,7 +227,7 @@ def _damaged_files(directory: str) -> list[str]:
         return []
 
 
-def _parse(content: bytes | OSError) -> tuple[dict[str, JSON], str | None]:
+def parse_overrides(content: bytes | OSError) -> tuple[dict[str, JSON], str | None]:
     """Return the readable values, and what is damaged."""
     if isinstance(content, OSError):
         return {}, content.strerror

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import atexit
 import io
-import tempfile
+import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cache
@@ -23,7 +23,7 @@ from pyvrrp.extensions.dhcp.core.client import read_grant
 from pyvrrp.kernel import netlink
 from pyvrrp.kernel.netfilter import conntrack
 from pyvrrp.observe.control import BadRequestError, read_request
-from pyvrrp.supervision.reload.overrides_file import Overrides
+from pyvrrp.supervision.reload.overrides_file import parse_overrides
 from pyvrrp.tools.replay.recording import Recording, RecordingError
 from pyvrrp.tools.sniff import captures
 from pyvrrp.wire import ah, auth_hmac, bfd, connections, dns, frames, http, icmp, ip, ipvs_connections, neighbors, vrrp
@@ -122,11 +122,8 @@ def _recording(data: bytes) -> None:
 
 
 def _overrides(data: bytes) -> None:
-    with tempfile.TemporaryDirectory() as directory:
-        Path(directory, "overrides.json").write_bytes(data)
-        state = Overrides(directory)
-    assert isinstance(state.values, dict)
-    assert state.values == {} or state.problem is None
+    readable = {name: value for name, value in parse_overrides(data)[0].items() if value is not None}
+    assert parse_overrides(json.dumps(readable).encode())[1] is None, "what is written again is not damaged"
 
 
 def _capture(data: bytes) -> None:
@@ -244,7 +241,7 @@ DECODERS = {
         (BadRequestError,),
     ),
     "recording": Decoder(_recording, tuple(_recordings()), (RecordingError,)),
-    "overrides": Decoder(_overrides, (b'{"failover": {"VI_1": true}}',)),
+    "overrides": Decoder(_overrides, (b'{"failover": {"VI_1": "on"}, "drain": {"10.0.0.1:80": []}}',)),
 }
 
 _NUMBERS = (
