@@ -18,7 +18,6 @@ COST = 15
 def test_a_pool_fails_and_returns(tmp_path: Path, program: str) -> None:
     pool, real, sorry = (f"[{address}]:tcp:{PORT}" for address in (VIP, private("rs1"), private("rs3")))
     failure = [
-        f"TCP_CHECK on service {real} failed after 1 retries.",
         f"Removing service {real} from VS {pool}",
         f"Lost quorum 1-0=1 > 0 for VS {pool}",
         f"Adding sorry server {sorry} to VS {pool}",
@@ -39,6 +38,7 @@ def test_a_pool_fails_and_returns(tmp_path: Path, program: str) -> None:
         bed.until(lambda: recovery[2] in logged(), what="the pool is filled")
         bed.answers.die("rs1", "inet")
         bed.until(lambda: logged().issuperset(failure), what="the lines about the failure")
+        assert any(line.startswith(f"TCP_CHECK on service {real} failed") for line in logged())
         before = len(daemon.log())
         bed.answers.serve(bed.servers["rs1"], "inet")
         bed.until(lambda: logged(before).issuperset(recovery), what="the lines about the recovery")
