@@ -34,8 +34,11 @@ def bed(tmp_path: Path) -> Iterator[InitBed]:
 
 
 def conf(more: str = "", scheduler: str = "rr") -> str:
-    """After its first failure, a check is retried only in ten minutes. So only probes can restore a weight."""
-    check = "TCP_CHECK {\n connect_timeout 3\n delay_before_retry 600\n}"
+    """A failed check is retried only in ten minutes, so only probes can restore a weight.
+
+    A reload or a drain brings one retry forward. So there are many, and no server goes down.
+    """
+    check = "TCP_CHECK {\n connect_timeout 3\n retry 20\n delay_before_retry 600\n}"
     return virtual(pool(more=check), more=more, scheduler=scheduler)
 
 
@@ -106,6 +109,7 @@ def test_redispatch_with_failures_of_the_servers_and_of_the_director(bed: InitBe
     assert f"{private('rs1')}:{PORT} accepts no connections" in " ".join(done.stderr.split())
     assert bed.in_use() == {"rs3"}
     assert not pyvrrp("undrain", private("rs2"), "--socket", daemon.socket).returncode
+    wait_for_weights(bed, {"rs2", "rs3"})
 
     worker = daemon.worker_pids()["checkers"]
     os.kill(worker, signal.SIGKILL)
