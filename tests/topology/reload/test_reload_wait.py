@@ -36,7 +36,9 @@ def reload_with(lab: Lab, text: str, **options: object) -> int:
 def test_only_new_or_changed_trackers_and_checks_decide(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     lab.start("d1", OURS, configuration())
     lab.until_master("d1")
-    assert reload_with(lab, configuration(tracker="/no/such/script"), strict=True, wait=SECOND) == 1
+    assert reload_with(lab, configuration(tracker="/no/such/script"), wait=SECOND) == 1
+    assert "a new error would remove track_script app" in " ".join("".join(capsys.readouterr()).split())
+    assert reload_with(lab, configuration().replace("fall 3", "fal 3"), strict=True, wait=SECOND) == 1
     assert "an error that the running configuration does not have" in capsys.readouterr().err
 
     slow_failure = "/usr/bin/timeout 1 /bin/sleep 9"
