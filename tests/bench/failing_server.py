@@ -68,7 +68,7 @@ listen web
 
 
 @dataclass(frozen=True)
-class Site:
+class Row:
     """A row of the table."""
 
     title: str
@@ -84,19 +84,19 @@ class Site:
 
 
 SITES = {
-    "example-keepalived": Site("keepalived", KEEPALIVED, is_example=True),
-    "example": Site("**pyvrrp**", is_example=True),
-    "keepalived": Site("keepalived, NAT", KEEPALIVED),
-    "haproxy": Site("HAProxy", "haproxy"),
-    "plain": Site("pyvrrp, NAT, without `redispatch`", has_redispatch=False),
-    "nat": Site("**pyvrrp**, NAT"),
-    "dr": Site("**pyvrrp**, DR", method="DR"),
-    "tun": Site("**pyvrrp**, TUN", method="TUN"),
-    "nat6": Site("**pyvrrp**, NAT, IPv6", is_ipv6=True),
-    "dr6": Site("**pyvrrp**, DR, IPv6", method="DR", is_ipv6=True),
-    "tun6": Site("**pyvrrp**, TUN, IPv6", method="TUN", is_ipv6=True),
-    "failover": Site("**pyvrrp**, NAT, after a failover", fails_over=True),
-    "conntrack": Site("**pyvrrp**, NAT, `vs.conntrack=1`", has_conntrack=True),
+    "example-keepalived": Row("keepalived", KEEPALIVED, is_example=True),
+    "example": Row("**pyvrrp**", is_example=True),
+    "keepalived": Row("keepalived, NAT", KEEPALIVED),
+    "haproxy": Row("HAProxy", "haproxy"),
+    "plain": Row("pyvrrp, NAT, without `redispatch`", has_redispatch=False),
+    "nat": Row("**pyvrrp**, NAT"),
+    "dr": Row("**pyvrrp**, DR", method="DR"),
+    "tun": Row("**pyvrrp**, TUN", method="TUN"),
+    "nat6": Row("**pyvrrp**, NAT, IPv6", is_ipv6=True),
+    "dr6": Row("**pyvrrp**, DR, IPv6", method="DR", is_ipv6=True),
+    "tun6": Row("**pyvrrp**, TUN, IPv6", method="TUN", is_ipv6=True),
+    "failover": Row("**pyvrrp**, NAT, after a failover", fails_over=True),
+    "conntrack": Row("**pyvrrp**, NAT, `vs.conntrack=1`", has_conntrack=True),
 }
 
 
@@ -139,10 +139,10 @@ class WebServer:
             self.checks[(writer.get_extra_info("peername") or ("",))[0]] = time.monotonic()
 
 
-class Bed:
+class FailingPool:
     """The network of examples/lvs-nat. With DR and TUN, the real servers are in that of the client."""
 
-    def __init__(self, site: Site, stack: ExitStack) -> None:
+    def __init__(self, site: Row, stack: ExitStack) -> None:
         self.site, self.stack = site, stack
         self.directory = Path(stack.enter_context(TemporaryDirectory()))
         self.net = stack.enter_context(closing(Net()))
@@ -316,7 +316,7 @@ def measure(key: str, runs: int, all_ready: Barrier) -> str:
     """Return a row of the table."""
     site = SITES[key]
     with ExitStack() as stack:
-        bed = Bed(site, stack)
+        bed = FailingPool(site, stack)
         try:
             found = asyncio.run(bed.measure(runs, all_ready))
         finally:

@@ -65,7 +65,7 @@ def _machine(server: str) -> str:
 
 
 @dataclass
-class Director:
+class ModelDirector:
     on_disk: File
     loaded: File
     lines: dict[str, Changes]
@@ -77,7 +77,7 @@ class Director:
     """The file before the last reload, and the changes that this reload has ended."""
 
     @classmethod
-    def started_with(cls, file: File) -> Director:
+    def started_with(cls, file: File) -> ModelDirector:
         return cls(file, deepcopy(file), {pool: {} for pool in file.blocks}, {pool: {} for pool in file.blocks})
 
     def in_file(self, pool: str) -> Weights:
@@ -193,7 +193,7 @@ class Director:
         self._move_drains(before)
         return ended
 
-    def _move_drains(self, before: Director) -> None:
+    def _move_drains(self, before: ModelDirector) -> None:
         """A drain follows a server that leaves a pool to the ports of its machine that are new in this pool."""
         moves = [
             (pool, old, new)
@@ -213,9 +213,9 @@ class Director:
                 self.drains[old] = left
 
 
-def after_step(before: Iterable[Director], answers: Sequence[tuple[Command, Answer]]) -> list[Director]:
+def after_step(before: Iterable[ModelDirector], answers: Sequence[tuple[Command, Answer]]) -> list[ModelDirector]:
     """All that a director can be after these commands, in any order. Empty if no order explains their answers."""
-    found: list[Director] = []
+    found: list[ModelDirector] = []
     for order in permutations(answers):
         directors = list(before)
         for command, answer in order:
@@ -224,15 +224,15 @@ def after_step(before: Iterable[Director], answers: Sequence[tuple[Command, Answ
     return distinct(found)
 
 
-def distinct(directors: Iterable[Director]) -> list[Director]:
-    found: list[Director] = []
+def distinct(directors: Iterable[ModelDirector]) -> list[ModelDirector]:
+    found: list[ModelDirector] = []
     for director in directors:
         if director not in found:
             found.append(director)
     return found
 
 
-def _after_command(before: Director, command: Command, answer: Answer) -> Iterator[Director]:
+def _after_command(before: ModelDirector, command: Command, answer: Answer) -> Iterator[ModelDirector]:
     after = deepcopy(before)
     succeeds = getattr(after, command.action)(command)
     if answer is Answer.NONE or (answer is Answer.REFUSED and not succeeds):
@@ -242,7 +242,7 @@ def _after_command(before: Director, command: Command, answer: Answer) -> Iterat
     yield after
     if command.action in ("reload", "restart") and _has_same_pools(before, after):
         # Saved lines hide the edit, so it need not count as a change.
-        yield Director(after.on_disk, after.loaded, after.lines, after.changes, after.drains, before.undo)
+        yield ModelDirector(after.on_disk, after.loaded, after.lines, after.changes, after.drains, before.undo)
     if answer is Answer.NONE and command.save:
         # The line was written, but not the end of an earlier change. That stays if the line changes nothing.
         half = deepcopy(after)
@@ -252,6 +252,6 @@ def _after_command(before: Director, command: Command, answer: Answer) -> Iterat
         yield half
 
 
-def _has_same_pools(one: Director, other: Director) -> bool:
+def _has_same_pools(one: ModelDirector, other: ModelDirector) -> bool:
     has_same_servers = all(one.in_file(pool) == other.in_file(pool) for pool in one.lines)
     return has_same_servers and one.loaded.scheduler == other.loaded.scheduler

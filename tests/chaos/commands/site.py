@@ -15,7 +15,7 @@ from pprint import pformat
 
 from pyvrrp import api
 from pyvrrp.observe.control import NoDaemonError, RefusedError, SilentError
-from tests.chaos.commands.model import Answer, Command, Director, File, View, Weights, after_step, distinct
+from tests.chaos.commands.model import Answer, Command, File, ModelDirector, View, Weights, after_step, distinct
 from tests.chaos.commands.steps import KILL, KILL_WORKER, STOP, Operator, Step
 from tests.topology.helpers.daemons import OURS, Daemon
 from tests.topology.helpers.lab import Lab
@@ -24,16 +24,16 @@ from tests.waiting import until
 
 def play(lab: Lab, seed: int, steps: int, *, has_ipvs: bool = False) -> None:
     operator = Operator(seed)
-    site = Site(lab, operator.first_file(), operator.anchor, has_ipvs=has_ipvs)
+    site = OperatedDirector(lab, operator.first_file(), operator.anchor, has_ipvs=has_ipvs)
     for _ in range(steps):
         site.play(operator.next_step(site.possible[0]))
 
 
-class Site:
+class OperatedDirector:
     def __init__(self, lab: Lab, file: File, anchor: str, *, has_ipvs: bool) -> None:
         self._lab, self._anchor, self._has_ipvs = lab, anchor, has_ipvs
         self._history: list[str] = []
-        self.possible = [Director.started_with(file)]
+        self.possible = [ModelDirector.started_with(file)]
         """All that the director can be, by what it has shown."""
         lab.start("d1", OURS, self._text(file))
         self._compare()

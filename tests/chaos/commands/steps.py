@@ -6,7 +6,7 @@ from copy import deepcopy
 from random import Random
 from typing import NamedTuple
 
-from tests.chaos.commands.model import Command, Director, File
+from tests.chaos.commands.model import Command, File, ModelDirector
 
 _WEIGHTS = (1, 2, 5)
 _ACTIONS = ("drain", "drain", "undrain", "add", "add", "add", "remove", "remove", "weight", "weight")
@@ -37,7 +37,7 @@ class Operator:
     def first_file(self) -> File:
         return File({pool: dict.fromkeys((self.anchor, *self._servers[::2]), 2) for pool in self.pools})
 
-    def next_step(self, director: Director) -> Step:
+    def next_step(self, director: ModelDirector) -> Step:
         dice = self._dice
         kinds = {"one": 6, "several": 6, "reload": 5, "undo": 3, "edit": 1, "typo": 1}
         kinds |= {"restart": 1, KILL: 1.5, KILL_WORKER: 0.7, STOP: 0.4}
@@ -59,7 +59,7 @@ class Operator:
                 return Step((Command("reload"), *others), typo)
         return Step(self._commands(director, dice.randint(1, 3)), None, kind, dice.uniform(0, 0.2) ** 2)
 
-    def _commands(self, director: Director, count: int) -> tuple[Command, ...]:
+    def _commands(self, director: ModelDirector, count: int) -> tuple[Command, ...]:
         """Half of them are about the server of the one before."""
         commands: list[Command] = []
         for _ in range(count):
@@ -69,7 +69,7 @@ class Operator:
     def _often(self) -> bool:
         return self._dice.random() < 0.5
 
-    def _command(self, director: Director, server: str | None) -> Command:
+    def _command(self, director: ModelDirector, server: str | None) -> Command:
         dice = self._dice
         action, pool = dice.choice(_ACTIONS), dice.choice(self.pools)
         everyone = [self.anchor, *self._servers]

@@ -78,7 +78,7 @@ for round in 1 2 3 4 5; do kill -STOP $worker; sleep 0.3; kill -CONT $worker; sl
 """The worker stands still for longer than Linux delays the last packet of a handshake."""
 
 
-class Site:
+class ProbedProgram:
     """A director that only probes: its pool has no health checks, which the program would see."""
 
     def __init__(self, program: Program, directory: Path, stack: ExitStack) -> None:
@@ -123,16 +123,16 @@ class Site:
 
 
 @pytest.fixture
-def site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Site]:
+def site(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[ProbedProgram]:
     program = PROGRAMS[request.param]
     if not shutil.which(program.file, path=f"{os.environ['PATH']}:/usr/sbin:{UNPACKED}/usr/sbin"):
         pytest.skip(f"needs {request.param}, which tests/run release provides")
     with ExitStack() as stack:
-        yield Site(program, tmp_path, stack)
+        yield ProbedProgram(program, tmp_path, stack)
 
 
 @pytest.mark.parametrize("site", PROGRAMS, indirect=True)
-def test_the_program_sees_no_probe(site: Site) -> None:
+def test_the_program_sees_no_probe(site: ProbedProgram) -> None:
     before = site.log()
     site.machines.run("director", "systemctl start pyvrrp")
     site.until_probed("sleep 1")

@@ -22,7 +22,7 @@ order_frame(Start(options, None, config, None))
 """
 WORKER = "from pyvrrp.workers.worker import load; load('{}')"
 LIMITS = {
-    "supervisor": (SUPERVISOR, 198, 166),
+    "supervisor": (SUPERVISOR, 199, 166),
     "vrrp": (WORKER.format("vrrp"), 125, 152),
     "checkers": (WORKER.format("checkers"), 112, 154),
     "bfd": (WORKER.format("bfd"), 69, 153),

@@ -107,4 +107,4 @@ def test_the_readme_has_the_rounded_figures_of_the_table() -> None:
 
 def test_the_readme_has_the_measured_clients_of_a_stopped_server() -> None:
     keepalived, ours = map(float, re.findall(r"(?m)^\| `lvs-nat` \| \S+ \| ([\d.]+) ", PAGE.read_text()))
-    assert f"| {keepalived:.0f} | **{ours:.0f}** |" in (ROOT / "README.md").read_text()
+    assert f"| {keepalived} | **{ours}** |" in (ROOT / "README.md").read_text()

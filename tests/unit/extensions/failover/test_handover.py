@@ -15,7 +15,7 @@ from tests.unit.extensions.failover.drain_timeout.helpers.supervisor import conf
 FAILURE = Failure("serves nobody", is_back=True)
 
 
-class Site:
+class FakeHandover:
     """A handover that lasts until `has_moved` is set, to a new master that fails one probe."""
 
     def __init__(self, failing: str, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -44,7 +44,7 @@ class Site:
 async def test_only_force_keeps_the_vips_on_a_master_that_fails_a_probe(
     failing: str, force: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    site = Site(failing, monkeypatch)
+    site = FakeHandover(failing, monkeypatch)
     site.has_moved.set()
     result = await handover.run(site.daemon, {"name": site.name, "force": force})
     expected = {"outcome": "taken over"} if force else {"outcome": "returned", "failure": FAILURE.text}
@@ -53,7 +53,7 @@ async def test_only_force_keeps_the_vips_on_a_master_that_fails_a_probe(
 
 @pytest.mark.parametrize("failing", ["GatewayProbe", "PortProbe"])
 async def test_ctrl_c_skips_neither_a_probe_nor_the_way_back(failing: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    site = Site(failing, monkeypatch)
+    site = FakeHandover(failing, monkeypatch)
     caller = asyncio.create_task(handover.run(site.daemon, {"name": site.name}))
     await site.has_begun.wait()
     caller.cancel()

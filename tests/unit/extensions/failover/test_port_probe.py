@@ -33,7 +33,7 @@ ANSWERS = {
 
 
 @dataclass
-class Site:
+class Backup:
     answers: str
     """Of the new master, such as ``80=reset 53/udp=icmp``. Port 25 is a virtual server."""
     starts_after: float = 1000
@@ -45,7 +45,7 @@ class Site:
 
 
 class FakeSurvey:
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Backup) -> None:
         self._site, self.may_start_late = site, site.may_start_late
         self._began = asyncio.get_running_loop().time()
         self._words = {
@@ -69,7 +69,7 @@ class FakeSurvey:
         return rows
 
 
-def play(site: Site, monkeypatch: pytest.MonkeyPatch) -> tuple[str | None, float]:
+def play(site: Backup, monkeypatch: pytest.MonkeyPatch) -> tuple[str | None, float]:
     """Returns why the VIPs were taken back, and the seconds since the handover."""
     config = load(source(instance(MASTER.name) + POOL)).config
     backup = replace(MASTER, state="BACKUP", master_priority=1, last_advert=MASTER.since)
@@ -84,7 +84,7 @@ def play(site: Site, monkeypatch: pytest.MonkeyPatch) -> tuple[str | None, float
     monkeypatch.setattr(way_back, "take_back", AsyncMock(side_effect=lambda *given: way_back.Failure(given[-1], True)))
 
     async def run() -> tuple[str | None, float]:
-        surveys = [FakeSurvey(site), FakeSurvey(site if site.still_listens else Site(""))]
+        surveys = [FakeSurvey(site), FakeSurvey(site if site.still_listens else Backup(""))]
         monkeypatch.setattr(port_probe, "Survey", Mock(find=AsyncMock(side_effect=surveys)))
         began = asyncio.get_running_loop().time()
         probe = await port_probe.PortProbe.prepare(daemon, MASTER.name, config.vrrp_instances)
@@ -99,16 +99,16 @@ def play(site: Site, monkeypatch: pytest.MonkeyPatch) -> tuple[str | None, float
 @pytest.mark.parametrize(
     "site",
     [
-        Site("80=reset"),
-        Site("80=reset 443=reset", starts_after=8),
-        Site("53=reset 53/udp=icmp"),
-        Site("443=reset 443/udp=unknown"),
-        Site("25=reset"),
-        Site("80=reset 25=icmp", pool_is_up=False),
+        Backup("80=reset"),
+        Backup("80=reset 443=reset", starts_after=8),
+        Backup("53=reset 53/udp=icmp"),
+        Backup("443=reset 443/udp=unknown"),
+        Backup("25=reset"),
+        Backup("80=reset 25=icmp", pool_is_up=False),
     ],
     ids=lambda site: site.answers,
 )
-def test_the_vips_return_after_seven_seconds_of_resets(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_vips_return_after_seven_seconds_of_resets(site: Backup, monkeypatch: pytest.MonkeyPatch) -> None:
     failure, seconds = play(site, monkeypatch)
     assert (failure or "").startswith(f"has refused all connections to {VIP} ")
     assert 7 <= seconds < 8
@@ -117,24 +117,24 @@ def test_the_vips_return_after_seven_seconds_of_resets(site: Site, monkeypatch: 
 @pytest.mark.parametrize(
     ("site", "limit"),
     [
-        pytest.param(Site("80=answers"), 0, id="healthy"),
-        pytest.param(Site(""), 0, id="no port"),
-        pytest.param(Site("80=icmp"), 2, id="a firewall rejects"),
-        pytest.param(Site("80=silent"), 2, id="a firewall drops"),
-        pytest.param(Site("80=answers 8404=reset"), 2, id="one port answers"),
-        pytest.param(Site("80=silent 8404=reset"), 2, id="one port may answer clients"),
-        pytest.param(Site("53=reset 53/udp=answers"), 2, id="UDP answers"),
-        pytest.param(Site("80=reset 1194/udp=unknown"), 2, id="a VPN may work"),
-        pytest.param(Site("80=reset 25=icmp"), 2, id="a pool may start"),
-        pytest.param(Site("25=reset", pool_is_up=False), 2, id="the pool is dead here too"),
-        pytest.param(Site("80=reset", may_start_late=True), 2, id="a takeover starts something"),
-        pytest.param(Site("80=reset", was_master=False), 2, id="backup already"),
-        pytest.param(Site("80=reset", starts_after=6), 6, id="late service"),
-        pytest.param(Site("80=reset", still_listens=False), 7, id="notify_backup has stopped the service"),
-        pytest.param(Site("80=reset", is_resumed=True), 7, id="resumed meanwhile"),
+        pytest.param(Backup("80=answers"), 0, id="healthy"),
+        pytest.param(Backup(""), 0, id="no port"),
+        pytest.param(Backup("80=icmp"), 2, id="a firewall rejects"),
+        pytest.param(Backup("80=silent"), 2, id="a firewall drops"),
+        pytest.param(Backup("80=answers 8404=reset"), 2, id="one port answers"),
+        pytest.param(Backup("80=silent 8404=reset"), 2, id="one port may answer clients"),
+        pytest.param(Backup("53=reset 53/udp=answers"), 2, id="UDP answers"),
+        pytest.param(Backup("80=reset 1194/udp=unknown"), 2, id="a VPN may work"),
+        pytest.param(Backup("80=reset 25=icmp"), 2, id="a pool may start"),
+        pytest.param(Backup("25=reset", pool_is_up=False), 2, id="the pool is dead here too"),
+        pytest.param(Backup("80=reset", may_start_late=True), 2, id="a takeover starts something"),
+        pytest.param(Backup("80=reset", was_master=False), 2, id="backup already"),
+        pytest.param(Backup("80=reset", starts_after=6), 6, id="late service"),
+        pytest.param(Backup("80=reset", still_listens=False), 7, id="notify_backup has stopped the service"),
+        pytest.param(Backup("80=reset", is_resumed=True), 7, id="resumed meanwhile"),
     ],
 )
-def test_the_vips_stay_on_the_new_master(site: Site, limit: float, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_vips_stay_on_the_new_master(site: Backup, limit: float, monkeypatch: pytest.MonkeyPatch) -> None:
     failure, seconds = play(site, monkeypatch)
     assert failure is None
     assert seconds <= limit + port_probe.RETRY_SECONDS

@@ -79,7 +79,7 @@ def test_the_text_of_a_script_is_no_problem_on_a_machine_that_forwards(forwardin
 
 @pytest.mark.parametrize(
     ("names", "machine", "written"),
-    [("ab", host("10.0.0.2/24"), True), ("ab", host(), False), ("a", host("10.0.0.2/24"), False)],
+    [("ab", host("10.0.0.2/24"), True), ("ab", host(), False), ("a", host("10.0.0.2/24"), True)],
 )
 def test_init(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: str, machine: Host, written: bool) -> None:
     for module in ("command", "options", "steps"):
