@@ -285,6 +285,7 @@ class ConnectionsProcess(StateFollower):
             from pyvrrp.extensions.resets.weightless import WeightlessServers
 
             self._weightless = self._weightless or WeightlessServers(self._workers, self._send_task)
+            self._weightless.configure(config)
         else:
             self._weightless = None
         if self._drains is not None:

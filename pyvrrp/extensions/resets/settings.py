@@ -10,11 +10,14 @@ from typing import TYPE_CHECKING
 from pyvrrp.core.drain.ports import balanced_ports
 from pyvrrp.extensions.link.helper_settings import PoolSettings, ResetSettings, resets_connections
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import State
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.model.config import Config
+    from pyvrrp.model.lvs import VirtualServer
 
 
 class SettingsMaker:
@@ -55,8 +58,9 @@ def pool_settings(config: Config) -> PoolSettings:
     for virtual in config.virtual_servers:
         if any(real.drained for real in virtual.real_servers.kinds()):
             drained |= {str(endpoint.address) for endpoint, real in virtual.real_servers.places() if real.drained}
-        if virtual.sorry_server is not None:
-            sorry_servers.add((str(virtual.sorry_server.endpoint.address), virtual.sorry_server.endpoint.port))
+        if (sorry := virtual.sorry_server) is not None:
+            ports = _ports_in_ipvs(sorry.endpoint, sorry.forwarding, _group_ports(virtual))
+            sorry_servers |= {(str(sorry.endpoint.address), port) for port in ports}
     limits = ArpLimits.of(config)
     return PoolSettings(
         drained=tuple(sorted(drained)),
@@ -64,6 +68,28 @@ def pool_settings(config: Config) -> PoolSettings:
         arp_limits="{}" if limits is NO_LIMITS else json.dumps(asdict(replace(limits, vips={}))),
         resets=resets_connections(config),
     )
+
+
+def names_in_ipvs(config: Config) -> dict[str, set[str]]:
+    """Return the addresses and ports that IPVS has for each real server in a pool with a group."""
+    names: dict[str, set[str]] = {}
+    for virtual in config.virtual_servers:
+        if group_ports := _group_ports(virtual):
+            for endpoint, real in virtual.real_servers.places():
+                ports = _ports_in_ipvs(endpoint, real.forwarding, group_ports)
+                names.setdefault(str(endpoint), set()).update(str(Endpoint(endpoint.address, port)) for port in ports)
+    return names
+
+
+def _group_ports(virtual: VirtualServer) -> set[int]:
+    """Empty without a group. A firewall mark has port 0."""
+    keys = () if virtual.group is None else virtual.services()
+    return {0 if key.endpoint is None else key.endpoint.port for key in keys}
+
+
+def _ports_in_ipvs(server: Endpoint, forwarding: Forwarding, group_ports: set[int]) -> set[int]:
+    """With DR and TUN, a server has the port of each service of the group, whatever the file says."""
+    return group_ports if group_ports and forwarding is not Forwarding.NAT else {server.port}
 
 
 def with_held_vips(settings: PoolSettings, states: Iterable[InstanceSnapshot]) -> PoolSettings:

@@ -11,9 +11,11 @@ from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from pyvrrp.core.lvs.serving import parse_health
+from pyvrrp.extensions.resets.settings import names_in_ipvs
 from pyvrrp.observe.control import HEALTH
 
 if TYPE_CHECKING:
+    from pyvrrp.model.config import Config
     from pyvrrp.supervision.processes.workers import Workers
 
 
@@ -21,9 +23,13 @@ class WeightlessServers:
     def __init__(self, workers: Workers, changed: Callable[[], None]) -> None:
         self._workers, self._changed = workers, changed
         self._names: tuple[str, ...] = ()
+        self._names_in_ipvs: dict[str, set[str]] = {}
         self._snapshot: bytes | None = None
         """The worker sends a new one after each change. It is too large to be decoded each time."""
         self._reading: asyncio.Task[None] | None = None
+
+    def configure(self, config: Config) -> None:
+        self._names_in_ipvs, self._snapshot = names_in_ipvs(config), None
 
     def read(self) -> tuple[str, ...] | None:
         """Return the names that are known now, and call `changed` if the worker has others. None without the worker."""
@@ -40,7 +46,8 @@ class WeightlessServers:
         finally:
             self._reading = None
         if text is not None:
-            self._snapshot, self._names = snapshot, tuple(sorted(set(_names_in(text))))
+            names = {each for name in _names_in(text) for each in (name, *self._names_in_ipvs.get(name, ()))}
+            self._snapshot, self._names = snapshot, tuple(sorted(names))
             self._changed()
 
 

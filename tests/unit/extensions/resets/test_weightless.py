@@ -6,8 +6,12 @@ import asyncio
 import json
 from unittest.mock import AsyncMock, Mock
 
+import pytest
+
 from pyvrrp.core.lvs.serving import DOUBTED, UNPROVEN
+from pyvrrp.extensions.resets.settings import pool_settings
 from pyvrrp.extensions.resets.weightless import WeightlessServers
+from tests.unit.config.helpers.files import loaded
 
 POOL = [
     "TCP 192.0.2.10:80",
@@ -38,6 +42,23 @@ async def test_it_asks_once_after_each_change_of_the_worker() -> None:
     workers.snapshot.return_value = b"second"
     await read()
     assert await read() == ()
+
+
+@pytest.mark.parametrize(
+    ("method", "entry", "ports"),
+    [("DR", "192.0.2.10 443", {80, 443}), ("TUN", "fwmark 7", {0, 80}), ("NAT", "192.0.2.10 443", {80})],
+)
+async def test_the_servers_of_a_group_have_the_ports_that_ipvs_has(method: str, entry: str, ports: set[int]) -> None:
+    text = f"virtual_server_group web {{\n192.0.2.10 80\n{entry}\n}}\nvirtual_server group web {{\nprotocol TCP\n"
+    text += f"lb_kind {method}\nsorry_server 10.0.0.9 80\nreal_server 10.0.0.1 80 {{\n}}\n}}\n"
+    config = loaded(text).config
+    report = json.dumps({"virtual_servers": [["TCP web", "10.0.0.1:80", "0"]]})
+    servers = WeightlessServers(Mock(runs_checks=True, read_snapshot=AsyncMock(return_value=report)), Mock())
+    servers.configure(config)
+    servers.read()
+    await asyncio.sleep(0)
+    assert set(servers.read() or ()) == {f"10.0.0.1:{port}" for port in ports}
+    assert set(pool_settings(config).sorry_servers) == {("10.0.0.9", port) for port in ports}
 
 
 def test_without_the_worker_no_server_is_withheld() -> None:
