@@ -88,7 +88,7 @@ class PoolNotes:
     def stop(self) -> None:
         """End all outages. The worker also stops if a reload removes the last virtual server."""
         self.flush()
-        self._changed_at, self._keys = monotonic(), set()
+        self._changed_at, self._keys, self._emptied = monotonic(), set(), set()
         self._change((key, PoolState.STOP, "") for key in list(self._outages))
 
     def _review_soon(self) -> None:

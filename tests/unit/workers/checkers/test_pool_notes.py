@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.core.lvs.messages import IpvsFailed
+from pyvrrp.core.lvs.messages import IpvsFailed, ReportVirtualServer
 from pyvrrp.core.notes import Kind, Note
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceKey, SorryServer
@@ -106,6 +106,13 @@ async def test_a_stop_ends_an_outage() -> None:
     director.lose_both()
     director.pool_notes.stop()
     assert director.news() == [("STOP", "")]
+
+
+async def test_a_stop_also_ends_the_outage_of_a_pool_without_servers_for_good() -> None:
+    director = Director(pool())
+    assert director.reload(config(virtual_server())) == [("DOWN", "it has no real servers")]
+    director.pool_notes.stop()
+    assert director.news([ReportVirtualServer(VIP, False)]) == [("STOP", "")]
 
 
 async def test_the_next_worker_ends_the_outage_of_a_pool_that_it_does_not_have() -> None:
