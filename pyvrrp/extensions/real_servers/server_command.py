@@ -93,7 +93,7 @@ async def _run(running: RunningConfig, request: _Request) -> JSON:
 
 async def _run_in_turn(running: RunningConfig, request: _Request, may_wait: bool) -> JSON:
     if running.lacks_overrides:
-        raise BadRequestError(f"the disk with {running.overrides.path} does not answer yet. Nothing was changed")
+        raise BadRequestError(f"{running.overrides.path} cannot be read yet. Nothing was changed")
     adds = request.action == "add"
     places = _places(running, request)
     weights: Sequence[int | None] = [request.weight] * len(places)

@@ -1,6 +1,7 @@
 """Keeps what operators have set with commands, and its file.
 
 The file is never replaced before it has been read. A damaged one is set aside first, and its readable entries stay.
+After a read error, it counts as damaged only if the error persists.
 """
 
 from __future__ import annotations
@@ -8,13 +9,14 @@ from __future__ import annotations
 import errno
 import json
 import os
+import time
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 from itertools import count
 from typing import Final
 
-from pyvrrp.kernel.process.child import CHILD_TIMEOUT_SECONDS, SILENT, Call, is_silent, wait_for
+from pyvrrp.kernel.process.child import CHILD_TIMEOUT_SECONDS, Call, is_silent, wait_for
 from pyvrrp.observe.codec import JSON, parse_json
 from pyvrrp.runtime.files import make_directories, remove_temporary_files, sync_directory, write_file
 
@@ -24,6 +26,10 @@ _SET_ASIDE: Final = f"{_NAME}.damaged-"
 _MAX_SIZE: Final = 64 << 20
 """The largest sites need a few MiB."""
 _TOO_LARGE: Final = OSError(errno.EFBIG, "it is too large")
+_LASTING_ERRORS: Final = (errno.EFBIG, errno.EISDIR, errno.ELOOP)
+"""Another attempt to read the file would have the same result."""
+_GRACE_SECONDS: Final = 30.0
+"""How long after the start other read errors may still pass."""
 
 
 class Overrides:
@@ -40,7 +46,8 @@ class Overrides:
         self.unsaved: str | None = None
         """Why the file lacks the present values; None if it has them."""
         self.is_unread = False
-        """Whether the disk hung."""
+        """Whether the disk hung, or had a read error that may pass."""
+        self._grace_until = time.monotonic() + _GRACE_SECONDS
         self._values: dict[str, JSON] = {}
         self._changes: dict[str, JSON] = {}
         """What has been set while the file could not be read. None in place of an entry: it was removed."""
@@ -55,7 +62,7 @@ class Overrides:
     # Reading
 
     def read(self) -> bool:
-        """Read the file. Returns False if its disk hangs."""
+        """Read the file. Returns False if that must be tried again later."""
         self.is_unread, self.problem = False, None
         stored: dict[str, JSON] = {}
         try:
@@ -74,17 +81,21 @@ class Overrides:
         return not self.is_unread
 
     def _load(self) -> tuple[bytes | OSError, list[str]]:
-        """Raises OSError if the disk hangs."""
+        """Raises OSError if the disk hangs, or after a read error that may pass."""
         try:
-            return wait_for(partial(_load, self._directory), is_vital=True)
+            content, damaged_files = wait_for(partial(_load, self._directory), is_vital=True)
         except MemoryError:
             return _TOO_LARGE, wait_for(partial(_damaged_files, self._directory), is_vital=True)
+        is_early = time.monotonic() < self._grace_until
+        if is_early and isinstance(content, OSError) and content.errno not in _LASTING_ERRORS:
+            raise OSError(*content.args)  # `content` itself would form a cycle
+        return content, damaged_files
 
     @property
     def loss(self) -> str | None:
         """Say why settings may be missing, and what to do. None if nothing is missing."""
         if self.is_unread:
-            return f"{self.problem}. Settings made with commands are not in effect until the disk answers"
+            return f"{self.problem}. Settings made with commands are not in effect until it can be read"
         advice = "Settings made with commands may be missing. Repeat these commands"
         if self._set_aside_as is not None:
             return f"{self.problem}. {advice}"
@@ -123,9 +134,10 @@ class Overrides:
 
     def write(self, timeout: float = CHILD_TIMEOUT_SECONDS) -> None:
         """Write the file, and update `unsaved`. After the timeout, a child process continues (`is_writing`)."""
+        if self.is_unread and not self.read():  # otherwise the values in the file would be lost
+            self.unsaved = self.problem
+            return
         try:
-            if self.is_unread and not self.read():  # otherwise the values in the file would be lost
-                raise TimeoutError(errno.ETIMEDOUT, SILENT)
             self.end_writing()
             self._writer = Call(self._write)
         except OSError as error:
@@ -169,10 +181,7 @@ class Overrides:
                 sync_directory(changed)
         remove_temporary_files(self.path)
         if self._set_aside_as is not None and not os.path.lexists(self._set_aside_as):
-            # With a second link, a crash before the next step cannot lose the readable entries.
-            set_aside = os.link if self._values and os.path.isfile(self.path) else os.rename
-            with suppress(FileNotFoundError):
-                set_aside(self.path, self._set_aside_as)
+            _set_aside(self.path, self._set_aside_as, has_entries=bool(self._values))
         write_file(self.path, json.dumps(self._values, indent=1).encode() + b"\n")
 
     # Restarts
@@ -196,6 +205,16 @@ class Overrides:
             return False
         self.unsaved = str(unsaved or self.problem)
         return True
+
+
+def _set_aside(path: str, name: str, *, has_entries: bool) -> None:
+    """With a second link, a crash before the next write cannot lose the readable entries. Raises OSError."""
+    if has_entries and os.path.isfile(path):
+        with suppress(OSError):  # some file systems have no hard links
+            os.link(path, name)
+            return
+    with suppress(FileNotFoundError):
+        os.rename(path, name)
 
 
 def _load(directory: str) -> tuple[bytes | OSError, list[str]]:

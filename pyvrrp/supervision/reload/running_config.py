@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from pyvrrp.supervision.reload.server_overrides import Ended, Followed, PoolChanges
 
 _READ_RETRY_SECONDS: Final = 5.0
-"""Seconds between attempts to read the settings made with commands, if the disk hung at the start."""
+"""Seconds between attempts to read the settings made with commands, if the disk failed at the start."""
 _FILES: Final = "files"
 """The configuration files, among the parts of a reload."""
 _READERS: Final = "readers"
@@ -143,7 +143,7 @@ class RunningConfig:
         """`from_files` with those changes, and with those of SNMP."""
         self._undo: Undo | None = None
         self.lacks_overrides = False
-        """Whether the disk hung at the start, so that the settings made with commands are not in effect yet."""
+        """Whether the disk failed at the start, so that the settings made with commands are not in effect yet."""
         self.active = loaded
         """The running configuration. It includes the settings that operators have made with commands."""
         self._begin()
@@ -559,13 +559,14 @@ class RunningConfig:
         return await self.reapply()
 
     def read_overrides(self) -> None:
-        """Save what the start has changed. If the disk hung then, apply the saved settings as soon as it answers."""
+        """Save what the start has changed. If the saved settings could not be read then, apply them later."""
         if not self.lacks_overrides:
             if "server" in self.overrides.values:  # the file may have ended changes while the daemon was stopped
                 self._save_changed_pools(self.changed_pools)
             self.saver.retry()
         elif not self.overrides.is_unread or self.overrides.read():
-            self.log(Level.INFO, f"{self.overrides.path} has been read: settings made with commands are in effect")
+            if self.overrides.problem is None:
+                self.log(Level.INFO, f"{self.overrides.path} has been read: settings made with commands are in effect")
             self.saver.retry()
             self._jobs.run_when_idle(self._use_saved)
         else:

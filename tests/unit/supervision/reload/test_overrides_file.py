@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import errno
 import json
 import os
 import stat
 import time
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -72,6 +74,40 @@ def test_a_file_that_cannot_be_read_is_set_aside(file: Path, kind: str, monkeypa
     inode = file.lstat().st_ino
     Overrides(str(file.parent)).save("drain", DRAIN["drain"])
     assert (stored(file), os.lstat(f"{file}.damaged-1").st_ino) == (DRAIN, inode)
+
+
+def fail_to_read(patch: pytest.MonkeyPatch, number: int) -> None:
+    def fail(descriptor: int) -> bytes:
+        raise OSError(number, os.strerror(number))
+
+    patch.setattr(overrides_file, "_read_all", fail)
+
+
+@pytest.mark.parametrize("number", [errno.EIO, errno.EACCES, errno.ESTALE])
+def test_a_read_error_that_passes_loses_nothing(file: Path, number: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    file.write_text(json.dumps(DRAIN))
+    with monkeypatch.context() as patch:
+        fail_to_read(patch, number)
+        overrides = Overrides(str(file.parent))
+        overrides.save("drain", {B: []})
+    assert (stored(file), os.strerror(number) in overrides.unsaved) == (DRAIN, True)
+    overrides.write()
+    assert overrides.values == stored(file) == {"drain": {A: [], B: []}}
+    assert (overrides.loss, os.listdir(file.parent)) == (None, [file.name])
+
+
+@pytest.mark.parametrize("has_links", [True, False])
+def test_a_read_error_that_persists_is_damage(file: Path, has_links: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    file.write_text(json.dumps(DRAIN))
+    fail_to_read(monkeypatch, errno.EIO)
+    if not has_links:
+        monkeypatch.setattr(os, "link", Mock(side_effect=PermissionError))
+    overrides = Overrides(str(file.parent))
+    overrides.save("drain", {B: []})
+    monkeypatch.setattr(overrides_file, "time", Mock(monotonic=lambda: time.monotonic() + 31))
+    assert overrides.read()
+    assert (stored(file), stored(Path(f"{file}.damaged-1"))) == ({"drain": {B: []}}, DRAIN)
+    assert (overrides.unsaved, "may be missing" in overrides.loss) == (None, True)
 
 
 def test_it_is_not_replaced_while_it_cannot_be_set_aside(file: Path, monkeypatch: pytest.MonkeyPatch) -> None:
