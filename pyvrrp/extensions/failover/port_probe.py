@@ -1,7 +1,7 @@
 """Connects to the ports of the new master after a handover, and takes the VIPs back if it refuses all of them.
 
 Only TCP resets count: they show that nothing listens. Silence and ICMP errors can come from a firewall that keeps only
-this director out.
+this director out. With a firewall mark, clients may use ports that nobody knows, so no answer counts.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class PortProbe:
         """Call this after `ask`. It takes time only while the new master refuses all ports."""
         survey = self.survey
         was_master = bool(self._before) and all(state.is_master for state in self._before)
-        if survey is None or survey.may_start_late or not was_master:
+        if survey is None or survey.may_start_late or survey.has_marks or not was_master:
             return None
         try:
             if not await self._keeps_refusing(survey):

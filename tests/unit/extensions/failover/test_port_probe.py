@@ -38,6 +38,7 @@ class Backup:
     """Of the new master, such as ``80=reset 53/udp=icmp``. Port 25 is a virtual server."""
     starts_after: float = 1000
     may_start_late: bool = False
+    has_marks: bool = False
     was_master: bool = True
     still_listens: bool = True
     is_resumed: bool = False
@@ -46,7 +47,7 @@ class Backup:
 
 class FakeSurvey:
     def __init__(self, site: Backup) -> None:
-        self._site, self.may_start_late = site, site.may_start_late
+        self._site, self.may_start_late, self.has_marks = site, site.may_start_late, site.has_marks
         self._began = asyncio.get_running_loop().time()
         self._words = {
             replace(Port.parse(port), is_virtual_server=port == "25"): word
@@ -128,6 +129,7 @@ def test_the_vips_return_after_seven_seconds_of_resets(site: Backup, monkeypatch
         pytest.param(Backup("80=reset 25=icmp"), 2, id="a pool may start"),
         pytest.param(Backup("25=reset", pool_is_up=False), 2, id="the pool is dead here too"),
         pytest.param(Backup("80=reset", may_start_late=True), 2, id="a takeover starts something"),
+        pytest.param(Backup("8404=reset", has_marks=True), 2, id="a pool with a mark may serve the clients"),
         pytest.param(Backup("80=reset", was_master=False), 2, id="backup already"),
         pytest.param(Backup("80=reset", starts_after=6), 6, id="late service"),
         pytest.param(Backup("80=reset", still_listens=False), 7, id="notify_backup has stopped the service"),
