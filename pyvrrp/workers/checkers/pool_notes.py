@@ -46,6 +46,8 @@ class PoolNotes:
         """Those that may have an outage."""
         self._outages: dict[ServiceKey, PoolState] = {}
         """Those whose last note is about an outage."""
+        self._inherited: set[ServiceKey] = set()
+        """Those that had an outage when this worker took over. It can be over before the first review."""
         self._timer: asyncio.TimerHandle | None = None
         self._changed_at: Micros = 0
         self._spent_until: Micros = 0
@@ -61,6 +63,8 @@ class PoolNotes:
         self._review_soon()
         if previous is not None:
             self._end_former_outages(previous, filled, empty)
+            has_ipvs, virtuals = previous.ipvs_problem is None, self._balancer.virtual_servers(filled)
+            self._inherited = {one.key for one in virtuals if _judge(one, has_ipvs=has_ipvs)[0] is not PoolState.UP}
 
     def _end_former_outages(self, previous: LvsSnapshot, filled: set[ServiceKey], empty: set[ServiceKey]) -> None:
         """The worker before may have noted outages of pools that this one does not balance."""
@@ -108,12 +112,13 @@ class PoolNotes:
     def _change(self, states: Iterable[tuple[ServiceKey, PoolState, str]]) -> None:
         for key, state, why in states:
             if state in (PoolState.UP, PoolState.STOP):
-                if self._outages.pop(key, None) is None:
+                if self._outages.pop(key, None) is None and key not in self._inherited:
                     continue
             elif self._outages.get(key) is state or not self._spend():
                 continue
             else:
                 self._outages[key] = state
+            self._inherited.discard(key)
             self._note(str(key.endpoint or key), str(key), state, why)
 
     def _spend(self) -> bool:

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.lvs.messages import IpvsFailed, ReportVirtualServer
+from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from pyvrrp.core.notes import Kind, Note
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceKey, SorryServer
@@ -27,11 +28,11 @@ def pool(*, drained: bool = False, **options: Any) -> Config:
 
 
 class Director:
-    def __init__(self, configuration: Config) -> None:
-        self.driver = Driver(configuration, table={})
+    def __init__(self, configuration: Config, previous: LvsSnapshot | None = None) -> None:
+        self.driver = Driver(configuration, table={}, previous=previous)
         self.notes: list[Note] = []
         self.pool_notes = PoolNotes(self.driver.balancer, self.notes.append)
-        self.pool_notes.configure(configuration)
+        self.pool_notes.configure(configuration, previous)
 
     def news(self, reports: list[Any] | None = None) -> list[tuple[str | None, str]]:
         """The states and the causes in the notes since the last call."""
@@ -120,6 +121,21 @@ async def test_the_next_worker_ends_the_outage_of_a_pool_that_it_does_not_have()
     old.lose_both()
     new.pool_notes.configure(config(), old.driver.balancer.snapshot(None))
     assert [(note.state, note.names) for note in new.notes] == [("STOP", (str(VIP),))]
+
+
+@pytest.mark.parametrize(("cause", "news"), [("servers", [("UP", "")]), ("IPVS", [("UP", "")]), ("quorum", [])])
+async def test_the_next_worker_ends_an_outage_that_is_over_at_once(cause: str, news: list[tuple[str, str]]) -> None:
+    configuration = pool(quorum=2)
+    old = Director(configuration)
+    if cause == "IPVS":
+        old.driver.handle(IpvsFailed(old.driver.at, "the module is gone", absent=True))
+    else:
+        old.driver.take_down(RS1)
+    if cause == "servers":
+        old.driver.take_down(RS2)
+    new = Director(configuration, old.driver.balancer.snapshot(None))
+    assert new.news(new.driver.check(RS1, None)) == news
+    assert new.reload(configuration) == []
 
 
 async def test_a_director_without_ipvs_serves_nobody() -> None:
