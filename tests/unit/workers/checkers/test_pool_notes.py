@@ -27,7 +27,7 @@ def pool(*, drained: bool = False, **options: Any) -> Config:
     return config(virtual_server(real_server(RS1, drained=drained), real_server(RS2, drained=drained), **options))
 
 
-class Director:
+class NotedBalancer:
     def __init__(self, configuration: Config, previous: LvsSnapshot | None = None) -> None:
         self.driver = Driver(configuration, table={}, previous=previous)
         self.notes: list[Note] = []
@@ -61,7 +61,7 @@ class Director:
     ],
 )
 async def test_all_servers_fail_and_one_returns(options: dict[str, Any], state: str) -> None:
-    director = Director(pool(**options))
+    director = NotedBalancer(pool(**options))
     assert director.news() == director.news(director.driver.take_down(RS1)) == []
     assert director.news(director.driver.take_down(RS2)) == [(state, NO_SERVER)]
     assert director.reload(pool(**options)) == []
@@ -69,7 +69,7 @@ async def test_all_servers_fail_and_one_returns(options: dict[str, Any], state: 
 
 
 async def test_a_pool_without_its_quorum_serves_with_its_other_servers() -> None:
-    director = Director(pool(quorum=2))
+    director = NotedBalancer(pool(quorum=2))
     assert director.news(director.driver.take_down(RS1)) == []
     assert director.news(director.driver.take_down(RS2)) == [("DOWN", NO_SERVER)]
     assert director.news(director.driver.check(RS1, None)) == [("UP", "")]
@@ -79,7 +79,7 @@ async def test_a_pool_without_its_quorum_serves_with_its_other_servers() -> None
 
 
 async def test_a_drain_of_all_servers_is_an_outage() -> None:
-    director = Director(pool())
+    director = NotedBalancer(pool())
     assert director.reload(config(virtual_server(real_server(RS1, drained=True), real_server(RS2)))) == []
     assert director.reload(pool(drained=True)) == [
         ("DOWN", "each real server that is up is drained, or has the weight 0")
@@ -88,7 +88,7 @@ async def test_a_drain_of_all_servers_is_an_outage() -> None:
 
 
 async def test_a_removed_pool_has_no_outage() -> None:
-    director = Director(pool())
+    director = NotedBalancer(pool())
     assert director.reload(config()) == director.reload(pool()) == []
     assert director.lose_both() == [("DOWN", NO_SERVER)]
     assert director.reload(config()) == [("STOP", "")]
@@ -96,28 +96,28 @@ async def test_a_removed_pool_has_no_outage() -> None:
 
 async def test_the_removal_of_the_last_server_is_an_outage() -> None:
     """But a block that never had a real server is ignored, as in keepalived."""
-    director = Director(config(virtual_server()))
+    director = NotedBalancer(config(virtual_server()))
     assert director.news() == director.reload(pool()) == []
     assert director.reload(config(virtual_server())) == [("DOWN", "it has no real servers")]
     assert director.reload(pool()) == [("UP", "")]
 
 
 async def test_a_stop_ends_an_outage() -> None:
-    director = Director(pool())
+    director = NotedBalancer(pool())
     director.lose_both()
     director.pool_notes.stop()
     assert director.news() == [("STOP", "")]
 
 
 async def test_a_stop_also_ends_the_outage_of_a_pool_without_servers_for_good() -> None:
-    director = Director(pool())
+    director = NotedBalancer(pool())
     assert director.reload(config(virtual_server())) == [("DOWN", "it has no real servers")]
     director.pool_notes.stop()
     assert director.news([ReportVirtualServer(VIP, False)]) == [("STOP", "")]
 
 
 async def test_the_next_worker_ends_the_outage_of_a_pool_that_it_does_not_have() -> None:
-    old, new = Director(pool()), Director(config())
+    old, new = NotedBalancer(pool()), NotedBalancer(config())
     old.lose_both()
     new.pool_notes.configure(config(), old.driver.balancer.snapshot(None))
     assert [(note.state, note.names) for note in new.notes] == [("STOP", (str(VIP),))]
@@ -126,20 +126,20 @@ async def test_the_next_worker_ends_the_outage_of_a_pool_that_it_does_not_have()
 @pytest.mark.parametrize(("cause", "news"), [("servers", [("UP", "")]), ("IPVS", [("UP", "")]), ("quorum", [])])
 async def test_the_next_worker_ends_an_outage_that_is_over_at_once(cause: str, news: list[tuple[str, str]]) -> None:
     configuration = pool(quorum=2)
-    old = Director(configuration)
+    old = NotedBalancer(configuration)
     if cause == "IPVS":
         old.driver.handle(IpvsFailed(old.driver.at, "the module is gone", absent=True))
     else:
         old.driver.take_down(RS1)
     if cause == "servers":
         old.driver.take_down(RS2)
-    new = Director(configuration, old.driver.balancer.snapshot(None))
+    new = NotedBalancer(configuration, old.driver.balancer.snapshot(None))
     assert new.news(new.driver.check(RS1, None)) == news
     assert new.reload(configuration) == []
 
 
 async def test_a_director_without_ipvs_serves_nobody() -> None:
-    director = Director(pool())
+    director = NotedBalancer(pool())
     assert director.news() == []
     reports = director.driver.handle(IpvsFailed(director.driver.at, "the module is gone", absent=True))
     assert director.news(reports) == [("DOWN", "IPVS is not available")]
@@ -150,7 +150,7 @@ async def test_each_noted_outage_of_a_flood_gets_its_end() -> None:
         keys = (replace(VIP, endpoint=endpoint(f"192.0.2.10:{port}")) for port in range(1, BURST + 50))
         return config(*(virtual_server(real_server(RS1, 0, drained=drained), key=key) for key in keys))
 
-    director = Director(pools(drained=True))
+    director = NotedBalancer(pools(drained=True))
     assert [state for state, _ in director.news()] == ["DOWN"] * BURST
     assert director.reload(pools(drained=False)) == [("UP", "")] * BURST
 
