@@ -24,7 +24,13 @@ FOUND = {
 """Corrected faults, by the edit."""
 
 
-@pytest.mark.parametrize("seed", range(len(ROLES)), ids=ROLES)
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(seed, id=role, marks=() if role == "mixed" else pytest.mark.release)
+        for seed, role in enumerate(ROLES)
+    ],
+)
 def test_random_edits(seed: int) -> None:
     if (failure := play("instances", seed, RELOADS)) is not None:
         pytest.fail(f"{failure.report}\n{shortest(failure, time.monotonic() + SHORTEN)}", pytrace=False)

@@ -11,7 +11,7 @@ from tests.topology.helpers.daemons import KEEPALIVED
 pytestmark = pytest.mark.root
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.release)])
 def test_random_edits(seed: int) -> None:
     failure = play("routes", seed, reloads=4)
     assert failure is None, f"{failure}\n{failure.report}"
