@@ -63,6 +63,8 @@ PROCESS = Setup("process", job="old")
 BESIDE_KEEPALIVED = replace(SCRIPT, keepalived="a")
 OTHER_NAMES = replace(SCRIPT, edits=(("b", "instance main", "instance other"),))
 TWO_VIPS = replace(SCRIPT, edits=(("ab", f"{VIP}/24", f"{VIP}/24\n192.0.2.11/24"),))
+FORKS = "/bin/sh -c '[ -e /run/no-processes ] && ulimit -p 0; /usr/bin/test -e /run/nginx.pid || exit 1'"
+FORKING_SCRIPT = replace(SCRIPT, edits=(("ab", r'/usr/bin/test .*"\n user root', f'{FORKS}"\n user nobody'),))
 TWO_PAIRS = Setup("script", "abcd", second_pair="cd")
 GATEWAY_LINES = "nopreempt\ntrack_gateway\nvirtual_ipaddress_excluded {\n10.0.0.254/24 dev eth1\n}"
 UNCONNECTED_GATEWAY = Setup("gateway", edits=(("ab", "nopreempt", GATEWAY_LINES),))
@@ -165,6 +167,8 @@ TABLE = [
     # Without keep_connections, a backup sees only the fallen priority of its master. So its plugin only warns.
     Row("script fails on both", SCRIPT, [on("b a", STOP_NGINX)],
         "none", "TrackedServiceFailsOnMaster! TrackedScriptFails", "", "21"),
+    Row("script cannot start a process", FORKING_SCRIPT, [on("a", "touch /run/no-processes")],
+        "all", "CheckResultOnlyKept", "", "10"),
     Row("script repaired", SCRIPT,
         [on("a", STOP_NGINX), until_master("b"), on("b", STOP_NGINX), until_master("a"), hold(8),
          on("a b", START_NGINX)],

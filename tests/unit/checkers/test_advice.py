@@ -48,7 +48,7 @@ async def test_a_request_with_the_name_gets_no_advice(status: int, kind: type[Ch
 async def test_a_wrong_status_on_an_open_connection_gets_only_the_advice_for_that_status() -> None:
     found = await failure(b"HTTP/1.1 426 Upgrade Required\r\nContent-Length: 0\r\n\r\n", stays_open=True)
     assert type(found) is WrongAnswer
-    assert str(found).endswith("open for 0.2 s (the server does not accept HTTP/1.0: write http_protocol 1.1)")
+    assert str(found).endswith("426 from url(/) (the server does not accept HTTP/1.0: write http_protocol 1.1)")
 
 
 async def test_half_a_page_is_no_fault_of_the_check() -> None:

@@ -33,7 +33,7 @@ ANSWERS = {
     "resume": True,
     "drain": DRAINED,
     "undrain": {"was_drained": True, "confirmations": None},
-    "server": {"virtual_servers": []},
+    "server": {"virtual_servers": [], "differs": True},
     "record": "done",
 }
 CHANGES = {
