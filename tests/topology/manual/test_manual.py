@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import select
 import socket
+import textwrap
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -48,8 +49,8 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
     until_master(machines, FIRST)
     said = "192.0.2.1 has 192.0.2.10; this machine can take over."
     until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director hears the first one")
-    printed = re.findall(r"```\n(This machine has .*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[0]
-    expected = without_counters(printed)
+    printed = re.findall(r"```\n( *This machine has .*?)```", README, re.DOTALL)[0]
+    expected = without_counters(textwrap.dedent(printed))
     assert without_counters(machines.run(FIRST, "pyvrrp show"))[: len(expected)] == expected
     assert "The test passed: 192.0.2.2 took over" in machines.run(FIRST, test)
 
