@@ -88,14 +88,15 @@ class PortProbe:
         return False
 
     async def _dead_pools(self, survey: Survey) -> set[VipPort]:
-        """The ports of the virtual servers that have no working real server on this director either."""
+        """The ports of the pools that this director cannot serve either: it lacks IPVS, or a working server."""
         if not any(port.is_virtual_server for _, port in survey.observed):
             return set()
         from pyvrrp.extensions.real_servers.pools import read_health
 
         health, dead = await read_health(self._daemon.running), set()
         for virtual in self._daemon.running.config.virtual_servers:
-            if (pool := health.pool(virtual)).up is not None and not pool.up and not pool.is_suspended:
+            pool = health.pool(virtual)
+            if health.lacks_ipvs or (pool.up is not None and not pool.up and not pool.is_suspended):
                 keys = ((key.endpoint, key.protocol) for key in virtual.services())
                 dead |= {(at.address, Port(at.port, protocol.name.lower())) for at, protocol in keys if at and protocol}
         return dead

@@ -43,6 +43,8 @@ class Health:
     suspended: frozenset[str] = frozenset()
     """The pools whose checks `ha_suspend` has stopped, by their names in the log."""
     runs_checks: bool = True
+    lacks_ipvs: bool = False
+    """Whether this director cannot balance any pool."""
 
     def pools(self, virtuals: Iterable[VirtualServer]) -> list[Pool]:
         return [self.pool(virtual) for virtual in virtuals]
@@ -81,7 +83,7 @@ async def read_health(running: RunningConfig) -> Health:
     if text is None:
         return Health()
     report = json.loads(text)
-    health = Health(suspended=frozenset(report.get("suspended", ())))
+    health = Health(suspended=frozenset(report.get("suspended", ())), lacks_ipvs=bool(report.get("ipvs_problem")))
     marked = {UNPROVEN: health.unproven, UNCHECKED: health.unchecked, DOUBTED: health.doubted}
     # A firewall mark has the same name for IPv4 and IPv6.
     for name, addresses, results, *remarks in report["virtual_servers"]:

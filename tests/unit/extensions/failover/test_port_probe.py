@@ -43,6 +43,7 @@ class Backup:
     still_listens: bool = True
     is_resumed: bool = False
     pool_is_up: bool = True
+    lacks_ipvs: bool = False
 
 
 class FakeSurvey:
@@ -79,7 +80,7 @@ def play(site: Backup, monkeypatch: pytest.MonkeyPatch) -> tuple[str | None, flo
     daemon.running.workers.instances = lambda: [MASTER if site.was_master else backup]
     daemon.running.workers.read_instances = AsyncMock(return_value=[backup])
     monkeypatch.setattr(command, "saved", lambda _: {} if site.is_resumed else {MASTER.name: "on"})
-    health = pools.Health()
+    health = pools.Health(lacks_ipvs=site.lacks_ipvs)
     health.up[f"TCP {VIP}:25"] = {"192.0.2.5:25"} if site.pool_is_up else set()
     monkeypatch.setattr(pools, "read_health", AsyncMock(return_value=health))
     monkeypatch.setattr(way_back, "take_back", AsyncMock(side_effect=lambda *given: way_back.Failure(given[-1], True)))
@@ -128,6 +129,7 @@ def test_the_vips_return_after_seven_seconds_of_resets(site: Backup, monkeypatch
         pytest.param(Backup("80=reset 1194/udp=unknown"), 2, id="a VPN may work"),
         pytest.param(Backup("80=reset 25=icmp"), 2, id="a pool may start"),
         pytest.param(Backup("25=reset", pool_is_up=False), 2, id="the pool is dead here too"),
+        pytest.param(Backup("25=reset", lacks_ipvs=True), 2, id="this director has no IPVS either"),
         pytest.param(Backup("80=reset", may_start_late=True), 2, id="a takeover starts something"),
         pytest.param(Backup("8404=reset", has_marks=True), 2, id="a pool with a mark may serve the clients"),
         pytest.param(Backup("80=reset", was_master=False), 2, id="backup already"),
