@@ -63,7 +63,9 @@ def test_another_setting_and_other_addresses_mean_another_cluster(kind: str) -> 
     assert (view.second_master, view.refused_director, listed_director(d)) == (None, None, None)
     assert (getattr(view.stats, counter), view.stats.addr_list_err) == (6, 0)
     (line,) = (text for text in d.logs if "192.0.2.2" in text)
-    assert line.endswith("uses virtual_router_id 51 for 192.0.2.77; give one of the two clusters a free ID")
+    assert line.partition(" (in keepalived's words: ")[0].endswith(
+        "uses virtual_router_id 51 for 192.0.2.77; give one of the two clusters a free ID"
+    )
     assert first_lines(d) == [
         "This machine has 192.0.2.100.",
         "Another cluster uses virtual router id 51 on eth0: 192.0.2.2. To get a free id, run: pyvrrp doctor",
