@@ -41,9 +41,9 @@ SLOW_FILE_SECONDS = 30
 """The summary names no faster file, so that it stays short after a small run."""
 PR_SET_CHILD_SUBREAPER = 36
 ALLOWED_SKIPS = {
-    "tests.unit.kernel.test_ipvs_absent::*": "this kernel has IPVS or can load it",
+    "tests.unit.kernel.lvs.test_ipvs_absent::*": "this kernel has IPVS or can load it",
     "tests.topology.routes.test_routing::*": "this kernel renames no interface that is up",
-    "tests.unit.kernel.test_capabilities::*": "core files are not written to the working directory",
+    "tests.unit.kernel.process.test_capabilities::*": "core files are not written to the working directory",
 }
 """The tests that CI may skip, and the reason that they must give. They depend on the kernel, which CI cannot choose."""
 

@@ -104,7 +104,7 @@ def test_a_disk_without_programs(tmp_path: Path) -> None:
     text = f"""
 import os, sys
 from pathlib import Path
-from tests.unit.kernel.test_obstacles import problem_of
+from tests.unit.kernel.user_scripts.test_obstacles import problem_of
 from pyvrrp.kernel.user_scripts.scripts import ScriptFiles
 script = Path({str(tmp_path)!r}, "check")
 script.write_text("#!/bin/sh\\n")
