@@ -17,6 +17,7 @@ from pyvrrp.checkers.connection import socket_address
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.process.selinux import denial_hint
 from pyvrrp.kernel.sockets import bpf
+from pyvrrp.kernel.sockets.socket_buffers import set_receive_buffer, set_send_buffer
 from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address, family
@@ -24,8 +25,6 @@ from pyvrrp.wire import probes
 
 _BUFFER: Final = 2 << 20
 """Bytes for each direction. Probes of dead servers wait in the socket's buffer until ARP gives up."""
-_SO_SNDBUFFORCE: Final = 32
-_SO_RCVBUFFORCE: Final = 33
 _MAX_READS: Final = 1000
 """Maximum number of packets that are read from a socket at a time."""
 
@@ -113,7 +112,8 @@ class SynSender:
             except KernelError as error:
                 raise OSError(str(error)) from error
             raw.bind(source)
-            _enlarge_buffers(raw)
+            set_send_buffer(raw, _BUFFER)
+            set_receive_buffer(raw, _BUFFER, force=True)
             loop = asyncio.get_running_loop()
             loop.add_reader(raw.fileno(), self._readable)
             sockets.callback(loop.remove_reader, raw.fileno())
@@ -144,11 +144,3 @@ def _find_way(options: ConnectOptions) -> _Way:
     with _new_socket(options, socket.SOCK_DGRAM) as asking:
         asking.connect(socket_address(options, options.target))
         return _Way(ip_address(asking.getsockname()[0].partition("%")[0]), options.bind_if, options.fwmark)
-
-
-def _enlarge_buffers(raw: socket.socket) -> None:
-    for forced, limited in ((_SO_SNDBUFFORCE, socket.SO_SNDBUF), (_SO_RCVBUFFORCE, socket.SO_RCVBUF)):
-        try:
-            raw.setsockopt(socket.SOL_SOCKET, forced, _BUFFER)
-        except PermissionError:  # in a user namespace
-            raw.setsockopt(socket.SOL_SOCKET, limited, _BUFFER)
