@@ -98,7 +98,7 @@ class _Services:
         sockets = [listener for listener in sockets if listener.port not in ignored_ports]
         # A router often offers DNS and the like. They count only if they are tracked, or if a VPN can be the reason
         # for forwarding.
-        sockets = [one for one in sockets if has_vpn or one.port in tracked_ports or not _is_usual_on_a_router(one)]
+        sockets = [sock for sock in sockets if has_vpn or sock.port in tracked_ports or not _is_usual_on_a_router(sock)]
         self._bound = {listener.address for listener in sockets}
         self._wildcards = [listener for listener in sockets if _serves_all_addresses(listener)]
 

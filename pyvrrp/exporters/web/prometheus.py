@@ -142,7 +142,7 @@ def daemon_families(status: Status | None) -> Iterator[Family]:
     yield Family("pyvrrp_kernel_table_entries", "Entries in the conntrack table or a neighbor table", entries)
     limits = [(table.limit, own) for table, own in tables]
     yield Family("pyvrrp_kernel_table_limit", "The number of entries at which the kernel drops packets", limits)
-    kept = [(1, labels(kind=one.kind, name=one.name, cause=one.cause)) for one in kept_results(status, status)]
+    kept = [(1, labels(kind=check.kind, name=check.name, cause=check.cause)) for check in kept_results(status, status)]
     yield Family("pyvrrp_check_result_kept", "1 if this script or health check only keeps its last result", kept)
 
 

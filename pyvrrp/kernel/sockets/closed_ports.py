@@ -43,7 +43,7 @@ def _is_closed(protocol: str, address: Address, port: int, device: int, period: 
     # A client of `localhost` tries the other IP version after a refusal, which it does not get now.
     addresses = LOCALHOST if address in LOCALHOST or address.is_unspecified else (address,)
     sockets = _read_sockets(period)
-    listeners = [one for one in sockets.by_inode.values() if (one.protocol, one.port) == (protocol, port)]
+    listeners = [sock for sock in sockets.by_inode.values() if (sock.protocol, sock.port) == (protocol, port)]
     if protocol in sockets.unread or any(listener.accepts(each) for listener in listeners for each in addresses):
         return False
     return not any(_may_balance(protocol, each, port) or may_redirect(each.version, port) for each in addresses)

@@ -84,7 +84,9 @@ def _choose(*errors: ConfigProblem | None) -> ConfigProblem | None:
 
 def _new_errors(old: Loaded, new: Loaded) -> list[ConfigProblem]:
     """If nothing tells the places of a repeated error apart, all of them count as new."""
-    before, after = ([one for one in loaded.problems if one.severity is Severity.ERROR] for loaded in (old, new))
+    before, after = (
+        [problem for problem in loaded.problems if problem.severity is Severity.ERROR] for loaded in (old, new)
+    )
 
     def exact(error: ConfigProblem) -> tuple[str, str]:
         return error.message, error.span.text.strip()

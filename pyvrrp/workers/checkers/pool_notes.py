@@ -64,7 +64,7 @@ class PoolNotes:
         if previous is not None:
             self._end_former_outages(previous, filled, empty)
             has_ipvs, virtuals = previous.ipvs_problem is None, self._balancer.virtual_servers(filled)
-            self._inherited = {one.key for one in virtuals if _judge(one, has_ipvs=has_ipvs)[0] is not PoolState.UP}
+            self._inherited = {pool.key for pool in virtuals if _judge(pool, has_ipvs=has_ipvs)[0] is not PoolState.UP}
 
     def _end_former_outages(self, previous: LvsSnapshot, filled: set[ServiceKey], empty: set[ServiceKey]) -> None:
         """The worker before may have noted outages of pools that this one does not balance."""

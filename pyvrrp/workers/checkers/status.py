@@ -143,7 +143,9 @@ def _remarks(virtual: VirtualServerState) -> Iterator[str]:
                 if not check.checked or check.failures:
                     yield f"{UNPROVEN}{endpoint}"
                     break
-        elif not any(check.has_failed for check in server.checkers) and all(one.up for one in server.tracked_checks):
+        elif not any(check.has_failed for check in server.checkers) and all(
+            check.up for check in server.tracked_checks
+        ):
             yield f"{UNCHECKED}{endpoint}"
 
 
