@@ -114,12 +114,14 @@ class LocalServer:
 
     async def report_as_master(self, uncounted: Collection[str] = ()) -> ServerReport | None:
         """Report on the pools whose clients come to this director. None: the worker does not answer."""
-        report = await self._report(self._served, uncounted)
-        if report is None:
-            return None
+        return await self._report(self._served, uncounted)
+
+    def _has_just_taken_over(self) -> bool:
+        """With `keep_connections`, a takeover makes all entries inactive, seconds before `uncounted` may name them."""
+        if self._running.config.linked_instance is None:
+            return False
         owners = (self._instances[name] for name in self._owners)
-        is_new_master = any(owner.acts_as_master and monotonic() - owner.since < _SETTLE_TIME for owner in owners)
-        return replace(report, is_settling=report.is_settling or (is_new_master and report.inactive > 0))
+        return any(owner.acts_as_master and monotonic() - owner.since < _SETTLE_TIME for owner in owners)
 
     async def _report(self, pools: Sequence[VirtualServer], uncounted: Collection[str]) -> ServerReport | None:
         workers = self._running.workers
@@ -131,7 +133,8 @@ class LocalServer:
         now = monotonic()
         lvs = from_json(LvsSnapshot, json.loads(text), lenient=True)
         report = report_on(lvs, self.name, _names(pools), now)
-        report = replace(report, is_settling=not self._addresses.isdisjoint(uncounted))
+        if not self._addresses.isdisjoint(uncounted) or (report.inactive and self._has_just_taken_over()):
+            report = replace(report, is_settling=True)
         marked = pools_with_unbound_copies(self._running.config, self._served)
         if not marked:
             return report

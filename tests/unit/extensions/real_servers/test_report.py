@@ -17,10 +17,15 @@ from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.samples import Driver
 
 
-def local_server(pools: list[str], states: list[str], *, age: int = MINUTE, answers: bool = True) -> LocalServer:
+def local_server(
+    pools: list[str], states: list[str], *, age: int = MINUTE, answers: bool = True, more: str = "keep_connections"
+) -> LocalServer:
     """The instances V1 and V2 have the VIPs 192.0.2.1 and 192.0.2.2."""
     block = "virtual_server %s {\nprotocol TCP\nlb_algo rr\nlb_kind NAT\nreal_server 10.0.0.1 80 {\n}\n}\n"
-    config = loaded("".join(block % name for name in pools)).config
+    instance = (
+        f"vrrp_instance V1 {{\ninterface eth0\nvirtual_router_id 1\n{more}\nvirtual_ipaddress {{\n192.0.2.1\n}}\n}}\n"
+    )
+    config = loaded(instance + "".join(block % name for name in pools)).config
     lvs = Driver(config).balancer.snapshot(None)
     idle = (replace(lvs.virtual_servers[0].real_servers[0], inactive_connections=1),)
     lvs = replace(lvs, virtual_servers=tuple(replace(pool, real_servers=idle) for pool in lvs.virtual_servers))
@@ -58,10 +63,13 @@ async def test_each_pool_is_judged_by_its_own_master(pools, states, served, aske
     assert server.unknown_masters({"192.0.2.1", "192.0.2.2"}) == []
 
 
-@pytest.mark.parametrize(("age", "is_settling"), [(0, True), (MINUTE, False)])
-async def test_a_new_master_does_not_trust_its_count_yet(age: int, is_settling: bool) -> None:
-    report = await local_server(["192.0.2.1 80"], ["MASTER"], age=age).report_as_master()
-    assert report.is_settling == is_settling
+@pytest.mark.parametrize(
+    ("age", "more", "is_settling"), [(0, "keep_connections", True), (MINUTE, "keep_connections", False), (0, "", False)]
+)
+async def test_a_new_master_does_not_trust_its_count_yet(age: int, more: str, is_settling: bool) -> None:
+    server = local_server(["192.0.2.1 80"], ["MASTER"], age=age, more=more)
+    assert (await server.report_as_master()).is_settling == is_settling
+    assert (await server.read()).reports[0].is_settling == is_settling
 
 
 async def test_the_count_is_not_trusted_until_the_idle_clients_have_answered() -> None:
