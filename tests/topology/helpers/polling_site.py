@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.metrics import serves
 
 INTERVAL = 0.5
 """Seconds between the advertisements of each instance."""
@@ -74,3 +75,4 @@ def start_polling_master(lab: Lab, *, more_global: str = "") -> None:
     )
     lab.until(lambda: list(lab.daemons["d1"].states().values()) == 3 * ["MASTER"], lasting=2, what="all are MASTER")
     lab.until((lab.directory / "runs").exists, what="the MISC_CHECK runs")
+    lab.until(lambda: serves(lab.hosts["d1"]), what="the metrics are served")
