@@ -16,7 +16,7 @@ from typing import Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.data_classes import frozen
-from pyvrrp.kernel.process.child import Descriptor, wait_for
+from pyvrrp.kernel.process.child import Descriptor, stat_fields, wait_for
 from pyvrrp.model.config import GlobalDefs
 from pyvrrp.observe.control import GROUP
 from pyvrrp.runtime.options import Options
@@ -131,7 +131,7 @@ def _end_suspended(pid: int) -> None:
     """Kill a suspended worker that a killed daemon has left: it would remove our addresses as soon as it continues."""
     with suppress(OSError), open(f"/proc/{pid}/cmdline", "rb") as words:
         is_worker = b"pyvrrp" in words.read() or _command(pid) == "keepalived"
-        if is_worker and _state(pid)[:1] == [b"T"]:
+        if is_worker and stat_fields(pid)[:1] == [b"T"]:
             os.kill(pid, signal.SIGKILL)
 
 
@@ -216,24 +216,15 @@ def _is_keepalived(pid: int, supervisor: int) -> bool:
     return not os.path.basename(program).startswith(_PYTHON_NAMES)
 
 
-def _state(pid: int) -> list[bytes]:
-    """The fields of /proc/PID/stat after the name: the state, the parent, and more. Empty if there is no process."""
-    try:
-        with open(f"/proc/{pid}/stat", "rb") as file:
-            return file.read().rpartition(b") ")[2].split()
-    except OSError:
-        return []
-
-
 def _has_ended(pid: int) -> bool:
     """A zombie keeps its name until its parent reaps it. The first process of a container may never do that."""
-    return _state(pid)[:1] in ([], [b"Z"], [b"X"])
+    return stat_fields(pid)[:1] in ([], [b"Z"], [b"X"])
 
 
 def _descends_from(pid: int, ancestor: int) -> bool:
     """Whether the process is `ancestor`, one of its children, or a child of those."""
-    while pid != ancestor and (state := _state(pid)):
-        pid = int(state[1])
+    while pid != ancestor and (fields := stat_fields(pid)):
+        pid = int(fields[1])
     return pid == ancestor
 
 

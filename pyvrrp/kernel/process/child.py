@@ -302,10 +302,18 @@ class Call(Generic[Result]):
             given_up.add(self._pid)
 
 
+def stat_fields(pid: int) -> list[bytes]:
+    """The fields of /proc/PID/stat after the name: the state, the parent, and more. Empty if there is no process."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb") as file:
+            return file.read().rpartition(b") ")[2].split()
+    except OSError:
+        return []
+
+
 def cpu_usage(pid: int) -> tuple[bool, int]:
     """Whether a process runs or waits for a CPU, and its CPU time in clock ticks (proc_pid_stat(5))."""
-    with suppress(OSError), open(f"/proc/{pid}/stat", "rb") as file:
-        fields = file.read().rpartition(b") ")[2].split()
+    if fields := stat_fields(pid):
         return fields[0] == b"R", int(fields[11]) + int(fields[12])
     return False, 0
 
