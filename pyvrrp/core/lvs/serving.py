@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from typing import Final
 
@@ -14,6 +14,8 @@ UNCHECKED: Final = "+"
 """The same for each server that is down only because it has not passed its first checks yet."""
 DOUBTED: Final = "!"
 """The same for each server that is up, although its port accepts no connections (`withholding`)."""
+UNMARKED: Final = ""
+"""A remark that is only the name of a server says that its weight is 0."""
 
 
 class ServerState(StrEnum):
@@ -33,6 +35,14 @@ def health_name(virtual: VirtualServer) -> str:
 def parse_health(addresses: str, results: str) -> dict[str, bool]:
     """Whether each real server is up. The texts are those of `virtual_server_status.health_report`, on any director."""
     return {address: result != "0" for address, result in zip(addresses.split(), results.split(), strict=False)}
+
+
+def parse_pool_report(report: Sequence[str]) -> tuple[str, dict[str, bool], list[tuple[str, str]]]:
+    """A pool's name, `parse_health`, and the mark and the server of each remark, from the worker's report on health."""
+    name, addresses, results, *remarks = report
+    marks = UNPROVEN, UNCHECKED, DOUBTED
+    marked = [(remark[0], remark[1:]) if remark[0] in marks else (UNMARKED, remark) for remark in remarks]
+    return name, parse_health(addresses, results), marked
 
 
 class Members:

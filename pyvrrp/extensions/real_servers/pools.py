@@ -9,7 +9,7 @@ from dataclasses import field
 from typing import TYPE_CHECKING
 
 from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
-from pyvrrp.core.lvs.serving import DOUBTED, UNCHECKED, UNPROVEN, health_name, parse_health
+from pyvrrp.core.lvs.serving import DOUBTED, UNCHECKED, UNMARKED, UNPROVEN, health_name, parse_pool_report
 from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.real_servers.drains import saved
 from pyvrrp.extensions.real_servers.ftp_sessions import transfer_warnings
@@ -84,15 +84,17 @@ async def read_health(running: RunningConfig) -> Health:
         return Health()
     report = json.loads(text)
     health = Health(suspended=frozenset(report.get("suspended", ())), lacks_ipvs=bool(report.get("ipvs_problem")))
-    marked = {UNPROVEN: health.unproven, UNCHECKED: health.unchecked, DOUBTED: health.doubted}
+    marked = {
+        UNPROVEN: health.unproven,
+        UNCHECKED: health.unchecked,
+        DOUBTED: health.doubted,
+        UNMARKED: health.weightless,
+    }
     # A firewall mark has the same name for IPv4 and IPv6.
-    for name, addresses, results, *remarks in report["virtual_servers"]:
-        health.up[name].update(server for server, is_up in parse_health(addresses, results).items() if is_up)
-        for remark in remarks:
-            if remark[0] in marked:
-                marked[remark[0]][name].add(remark[1:])
-            else:
-                health.weightless[name].add(remark)
+    for name, results, remarks in map(parse_pool_report, report["virtual_servers"]):
+        health.up[name].update(server for server, is_up in results.items() if is_up)
+        for mark, server in remarks:
+            marked[mark][name].add(server)
     return health
 
 

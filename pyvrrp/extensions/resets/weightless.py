@@ -10,7 +10,7 @@ import json
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
-from pyvrrp.core.lvs.serving import parse_health
+from pyvrrp.core.lvs.serving import UNMARKED, parse_pool_report
 from pyvrrp.extensions.resets.settings import names_in_ipvs
 from pyvrrp.observe.control import HEALTH
 
@@ -52,8 +52,7 @@ class WeightlessServers:
 
 
 def _names_in(report: bytes) -> Iterator[str]:
-    """A remark that is only the name of a server means weight 0. Other remarks have a prefix."""
-    for _, addresses, results, *remarks in json.loads(report)["virtual_servers"]:
-        without_weight = set(remarks)
-        health = parse_health(addresses, results)
-        yield from (server for server, is_up in health.items() if not is_up or server in without_weight)
+    """The real servers that are down, or have weight 0."""
+    for _, results, remarks in map(parse_pool_report, json.loads(report)["virtual_servers"]):
+        without_weight = {server for mark, server in remarks if mark == UNMARKED}
+        yield from (server for server, is_up in results.items() if not is_up or server in without_weight)
