@@ -21,6 +21,9 @@ PROBE_INTERVAL: Final[Micros] = SECOND // 5
 """The time between two probes of a server, unless `PROBES_PER_SECOND` makes it longer."""
 PROBES_PER_SECOND: Final = 500
 """The limit for the probes of all servers together."""
+LONGEST_DELAY_LOOP: Final[Micros] = 6 * SECOND
+"""A server with rarer checks gets probes only with `redispatch`, because a single one can make its firewall ban this
+director. `ufw limit` does that at the sixth connection in 30 s, which more frequent checks and a retry reach anyway."""
 _FTP_PORT: Final = 21
 
 

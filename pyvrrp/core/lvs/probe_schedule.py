@@ -29,10 +29,12 @@ SILENT_PROBES: Final = 3
 """So many probes must be without an answer, too. So neither a lost packet nor a stall of this director counts."""
 _LAST_WAIT: Final = TIMEOUT - (SILENT_PROBES - 1) * PROBE_INTERVAL
 """How long the last of them has for its answer."""
-SILENT_INTERVAL: Final[Micros] = 3 * PROBE_INTERVAL
-"""The time between the probes of a silent port. If a limit is the cause, its checks can pass again."""
+SPARING_INTERVAL: Final[Micros] = 3 * PROBE_INTERVAL
+"""The time between the probes of a port that may have a limit: it is silent, or has refused all probes so far.
+
+The second is the case without `redispatch`. A firewall counts refused probes too."""
 SLOW_INTERVAL: Final[Micros] = 2 * SECOND
-"""The same for a port that has never accepted a probe, or that has ceased to refuse them, as a limit would."""
+"""The same for a port whose failures do not count, or that has ceased to refuse probes, as a limit would."""
 SOURCE_PORTS: Final = 4
 """All probes have one source port, and so one entry in conntrack. After a lost one, they try these in turn."""
 LOSS_PERIOD: Final[Micros] = 20 * SECOND
@@ -175,7 +177,7 @@ class ProbeSchedule:
         elif port.counts:
             self._report(port, PortState.REFUSES, "connection refused")
         if port.counts:
-            port.due = min(port.due, self._next_round)
+            port.due = min(port.due, self._next_round - PROBE_INTERVAL + _interval(port))
         self._results += [ProbeResult(*user, PortState.REACHED) for user in port.askers]
         port.askers.clear()
         self._queue(port)
@@ -278,5 +280,7 @@ def _silent_at(port: _Port) -> Micros:
 
 def _interval(port: _Port) -> Micros:
     if port.state is PortState.SILENT:
-        return SLOW_INTERVAL if port.has_refused else SILENT_INTERVAL
+        return SLOW_INTERVAL if port.has_refused else SPARING_INTERVAL
+    if port.state is PortState.REFUSES and not port.has_accepted and port.counts:
+        return SPARING_INTERVAL
     return PROBE_INTERVAL if port.counts or port.askers else SLOW_INTERVAL

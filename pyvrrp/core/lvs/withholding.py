@@ -9,6 +9,7 @@ A server in doubt is *withheld*: it has weight 0 in IPVS, and nothing else chang
 - It is silent, and more than half of the servers are in doubt or have just lost a SYN. The whole pool is overloaded.
 - It drops some probes and answers others. It has a limit for each address, or is overloaded. Its probes pause, and
   until they resume only its checks decide.
+- Its checks are rare, and the pool lacks `redispatch`. Its firewall may allow no probe, so only its checks decide.
 
 `model.redispatch` says to which pools all this applies.
 """
@@ -38,7 +39,7 @@ from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.model.checkers import ConnectOptions, MiscCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey, VirtualServer
-from pyvrrp.model.redispatch import client_target, connects_like_clients, why_not_withholding
+from pyvrrp.model.redispatch import LONGEST_DELAY_LOOP, client_target, connects_like_clients, why_not_withholding
 from pyvrrp.net import Address
 from pyvrrp.time_units import MINUTE, SECOND, Micros
 
@@ -191,7 +192,7 @@ class Withholding:
                 self.trusted.pop(endpoint, None)
             elif endpoint not in self.doubts:
                 self.trusted[endpoint] = None
-            elif not self._can_be_doubted(server):
+            elif not self._may_be_probed(server):
                 self._end_doubt(endpoint, at)
             self._adjust_probes(endpoint, at, changes)
         return self._set_weights(endpoints, at, changes)
@@ -206,7 +207,7 @@ class Withholding:
         if event.port is not None:
             if event.port is PortState.SILENT:
                 self._notice_loss(endpoint, at + LOSS_MEMORY)
-            if self._is_at_clients_port(schedule):
+            if self._is_at_clients_port(schedule) and self._may_be_probed(self.pool.servers[endpoint]):
                 is_news = endpoint in self.probed and endpoint not in self.doubts
                 self._doubt(endpoint, event.port, event.error or "", at, changes)
                 if is_news and event.port is PortState.SILENT and self._history(endpoint).doubt_ended < began:
@@ -258,11 +259,12 @@ class Withholding:
     def _serves(self, server: RealServerState) -> bool:
         return self.is_active and server.takes_connections and not self.pool.sorry_in_use
 
-    def _can_be_doubted(self, server: RealServerState) -> bool:
-        """Whether it still has the check or the keyword that has raised the doubt."""
+    def _may_be_probed(self, server: RealServerState) -> bool:
+        """Whether it has the keyword, or frequent checks of the clients' port. Otherwise it is never in doubt."""
         if client_target(self.pool.config, replace(server.config, endpoint=server.endpoint)) is None:
             return False
-        return self.pool.config.redispatch or any(map(self._is_at_clients_port, server.checkers))
+        frequent = (schedule for schedule in server.checkers if schedule.timing.delay_loop <= LONGEST_DELAY_LOOP)
+        return self.pool.config.redispatch or any(map(self._is_at_clients_port, frequent))
 
     def _is_at_clients_port(self, schedule: CheckSchedule) -> bool:
         server = replace(self.pool.servers[schedule.server].config, endpoint=schedule.server)
@@ -341,7 +343,8 @@ class Withholding:
 
     def _ask_witnesses(self, changes: Changes) -> None:
         for endpoint in islice(self.trusted, WITNESSES):
-            if (options := probe_options(self.pool.servers[endpoint])) is not None:
+            server = self.pool.servers[endpoint]
+            if self._may_be_probed(server) and (options := probe_options(server)) is not None:
                 changes.actions.append(ProbeOnce(self.pool.key, endpoint, options))
 
     def _adjust_probes(self, endpoint: Endpoint, at: Micros, changes: Changes, *, again: bool = False) -> None:

@@ -51,8 +51,15 @@ def test_servers_in_doubt_get_up_to_half_of_the_probes(failing: int) -> None:
     schedule = start(start(ProbeSchedule(0), servers), servers[:failing], is_suspect=True)
     sent = Counter(probe.options.target for probe in run(schedule, 0, 4, lambda place: place not in suspects))
     assert sent.total() == 4 * PROBES_PER_SECOND
-    assert min(sent[place] for place in suspects) >= min(20, 1000 // failing)
+    assert min(sent[place] for place in suspects) >= min(8, 1000 // failing)
     assert min(sent[place] for place in servers[failing:]) >= 1
+
+
+@pytest.mark.parametrize(("has_accepted", "probes"), [(False, 6), (True, 15)])
+def test_a_port_that_has_only_refused_gets_fewer_probes(has_accepted: bool, probes: int) -> None:
+    schedule = start(ProbeSchedule(0), [RS1], is_suspect=True)
+    run(schedule, 0, int(has_accepted), lambda _: True)
+    assert len(run(schedule, 1, 4, lambda _: False)) == probes
 
 
 def test_many_new_doubts_do_not_exceed_the_limit() -> None:

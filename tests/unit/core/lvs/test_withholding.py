@@ -75,7 +75,7 @@ def test_the_first_failed_check_withholds_and_a_probe_restores(failure: Port) ->
     assert shown.withheld_reason == ("connection refused" if failure is refusing else "no answer")
     site.run(2.1)
     site.ports[RS1] = accepting
-    assert site.run(5, lambda: site.weights == ALL) < (0.21 if failure is refusing else 0.61)
+    assert site.run(5, lambda: site.weights == ALL) < 0.61
     assert site.shown(RS1).withheld_since is site.shown(RS1).withheld_reason is None
     site.run(1)
     assert site.schedule.is_idle
@@ -188,7 +188,7 @@ def test_all_keep_their_weights_while_more_than_half_are_in_doubt(redispatch: bo
     assert site.weights == ALL
     assert site.logged("all real servers get new clients again, because 2 of 3 accept no connections")
     site.ports[RS1] = accepting
-    assert site.run(1, lambda: site.weights == [1, 0, 1]) < 0.21
+    assert site.run(1, lambda: site.weights == [1, 0, 1]) < (0.21 if redispatch else 0.61)
 
 
 @BOTH_WAYS
@@ -284,8 +284,13 @@ def test_no_slow_start_follows() -> None:
 
 @pytest.mark.parametrize(
     "changed",
-    [pool(persistence_timeout=300), pool(server(RS1, port=8080), server(RS2), server(RS3)), pool(server(RS1))],
-    ids=["persistence", "another check", "one server"],
+    [
+        pool(persistence_timeout=300),
+        pool(server(RS1, port=8080), server(RS2), server(RS3)),
+        pool(server(RS1, loop=7), server(RS2), server(RS3)),
+        pool(server(RS1)),
+    ],
+    ids=["persistence", "another check", "rare checks", "one server"],
 )
 def test_a_reload_that_ends_the_rule_restores_the_weight(changed: Config) -> None:
     site = withheld()
@@ -303,7 +308,7 @@ def test_it_stays_withheld_until_it_accepts(change: str, redispatch: bool) -> No
     assert site.weights_during(0.5) == {(0, 1, 1)}
     assert site.shown(RS1).withheld_since == since
     site.ports[RS1] = accepting
-    assert site.run(5, lambda: site.weights == ALL) < 0.21
+    assert site.run(5, lambda: site.weights == ALL) < 0.61
     assert site.logged("ipvsadm") == site.logged("another program") == []
 
 
@@ -387,6 +392,34 @@ def test_so_it_does_without_the_keyword_after_its_restart(rate: int, burst: int,
     site.run(3)
     assert site.weights_during(20) == {(1, 1, 1)}
     assert site.logged("Removing service") == []
+
+
+@pytest.mark.parametrize(
+    ("hits", "seconds", "loop", "retry_after"), [(6, 30, 10, 3), (4, 60, 60, 1), (20, 60, 6, 3), (20, 5, 2, 5)]
+)
+def test_a_restart_causes_no_ban_without_the_keyword(hits: int, seconds: int, loop: int, retry_after: int) -> None:
+    """The first is `ufw limit`. The checks and one retry stay below each limit."""
+    timing = replace(TIMING, delay_loop=loop * SECOND, retry=1, delay_before_retry=retry_after * SECOND)
+    checks = (TcpCheck(timing=timing, connect=ConnectOptions(target=place)) for place in (RS1, RS2))
+    site = ProbedSite(pool(*(RealServer(endpoint=one.connect.target, checkers=(one,)) for one in checks)))
+    ban = site.ports[RS1] = Ban(hits, seconds)
+    site.run(seconds + loop)
+    ban.port = refusing
+    site.run(loop, lambda: site.shown(RS1).checkers[0].last_error)
+    site.run(retry_after - 0.5)
+    ban.port = accepting
+    site.run(1)
+    assert site.weights_during(seconds + 2 * loop) == {(1, 1)}
+
+
+@FAILURES
+def test_a_server_with_rare_checks_gets_no_probe_without_the_keyword(failure: Port) -> None:
+    site = running(pool(server(RS1), server(RS2, loop=7), server(RS3)))
+    site.ports[RS2] = failure
+    assert site.weights_during(15) == {(1, 1, 1)}
+    site.ports.update({RS1: silent, RS2: accepting})
+    assert site.run(15, lambda: site.weights == [0, 1, 1]) < 15
+    assert site.probed(RS2) == [], "nor is it a witness"
 
 
 def test_so_does_a_server_whose_firewall_counts_dropped_packets_too() -> None:

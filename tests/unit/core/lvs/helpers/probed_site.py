@@ -70,11 +70,12 @@ class Ban:
     """A firewall as `-m recent --update --seconds SECONDS --hitcount HITS -j DROP`: dropped SYNs count too."""
 
     def __init__(self, hits: int, seconds: int) -> None:
+        self.port: Port = accepting
         self._hits, self._window, self._seen = hits, seconds * SECOND, list[Micros]()
 
     def __call__(self, at: Micros) -> bool | None:
         self._seen = [time for time in self._seen if at - time < self._window] + [at]
-        return True if len(self._seen) < self._hits else None
+        return self.port(at) if len(self._seen) < self._hits else None
 
 
 class ProbedSite:
