@@ -221,7 +221,7 @@ class PoolRunner:
         with self._problems.attempt(_ASK):
             signs = SignsOfLife(servers.addresses)
             ages = self._without_distant(at, signs.ages)
-            asked = signs.ask(first=servers.witnesses, without=signs.ages.keys() - ages.keys())
+            asked = signs.ask(first=servers.best_witnesses(ages), without=signs.ages.keys() - ages.keys())
             decisions = servers.look(at, ages, asked)
             self._doubt(at, decisions.doubtful)
             if decisions.broken:

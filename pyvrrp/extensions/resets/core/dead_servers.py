@@ -76,12 +76,15 @@ class DeadServers:
     @property
     def addresses(self) -> set[bytes]:
         """The machines about which `look` must know."""
-        return {route.server for route in self._watches} | self.witnesses
+        return {address for route, watch in self._watches.items() for address in (route.server, *watch.witnesses)}
 
-    @property
-    def witnesses(self) -> set[bytes]:
-        """They must be asked first, because no verdict is possible without them."""
-        return {address for watch in self._watches.values() for address in watch.witnesses}
+    def best_witnesses(self, ages: Mapping[bytes, float]) -> set[bytes]:
+        """For each server, the witness that has answered last. Ask them first, because each verdict needs one.
+
+        If all witnesses came first, they could use up a rate limit, and nobody would ask the servers.
+        """
+        lists = (watch.witnesses for watch in self._watches.values() if watch.witnesses)
+        return {min(witnesses, key=lambda address: ages.get(address, math.inf)) for witnesses in lists}
 
     def note_table(self, at: Micros, table: Table) -> bool:
         """Return whether it has changed."""

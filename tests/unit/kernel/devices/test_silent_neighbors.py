@@ -8,11 +8,14 @@ from itertools import pairwise
 
 import pytest
 
+from pyvrrp.extensions.resets.core.dead_servers import LOOK_INTERVAL, DeadServers
+from pyvrrp.extensions.resets.core.pools import Server, Service
 from pyvrrp.kernel.devices import question_rate, silent_neighbors
 from pyvrrp.kernel.devices.neighbor import Sign
 from pyvrrp.kernel.devices.question_rate import QuestionRate
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.time_units import SECOND
+from pyvrrp.wire.ipvs_connections import Route
 from pyvrrp.workers import worker
 from tests.unit.config.helpers.files import loaded
 
@@ -88,6 +91,26 @@ def test_the_configured_limits(monkeypatch: pytest.MonkeyPatch, limits: ArpLimit
     table = Table(monkeypatch, 20, limits, size)
     assert len(table.run(60)) == 20
     assert min(later - earlier for (earlier, _), (later, _) in pairwise(table.questions)) == pause
+
+
+@pytest.mark.parametrize(("pools", "interval", "seconds"), [(2, SECOND // 1000, 20), (1, SECOND, 35), (8, 0, 35)])
+def test_witnesses_leave_turns_for_the_dead_servers(
+    monkeypatch: pytest.MonkeyPatch, pools: int, interval: int, seconds: int
+) -> None:
+    """Each pool has a dead server and three others. No check or client makes the kernel ask for them."""
+    table, machine, vip = Table(monkeypatch, 4 * pools, ArpLimits(intervals=[interval, 0])), DeadServers(), bytes(4)
+    table.dead, table.asked_at = set(table.servers[::4]), dict.fromkeys(table.servers, table.at - 10 * SECOND)
+    members = {1 + number: table.servers[4 * number : 4 * number + 4] for number in range(pools)}
+    weights = {port: {Server(one, 80): one not in table.dead for one in its} for port, its in members.items()}
+    machine.note_table(table.at, {Service(vip, port): its for port, its in weights.items()})
+    machine.note_connections({Route(6, vip, port, 0, its[0], 80): [b""] for port, its in members.items()})
+    broken = set()
+    for _ in range(seconds * SECOND // LOOK_INTERVAL):
+        table.at += LOOK_INTERVAL
+        signs = silent_neighbors.SignsOfLife(machine.addresses)
+        asked = signs.ask(first=machine.best_witnesses(signs.ages))
+        broken |= {route.server for route in machine.look(table.at, signs.ages, asked).broken}
+    assert broken == table.dead
 
 
 def test_a_worker_follows_the_limits_through_reloads(monkeypatch: pytest.MonkeyPatch) -> None:
