@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.core.kept_results import KeptResult
 from pyvrrp.core.lvs.check_schedule import CheckSchedule
-from pyvrrp.model.checkers import BY_CLASS, MiscCheck
+from pyvrrp.model.checkers import BY_CLASS, Checker, MiscCheck
 from pyvrrp.time_units import Micros
 
 MAX_LISTED: Final = 100
@@ -35,15 +35,20 @@ class KeptResults:
         """The checker has a result, or was removed."""
         self._attempts.pop(schedule, None)
 
-    def snapshot(self, is_suspended: Callable[[CheckSchedule], bool]) -> tuple[KeptResult, ...]:
+    def snapshot(self, is_expected: Callable[[CheckSchedule], bool]) -> tuple[KeptResult, ...]:
         """Those that have had no result for longer than their retries would take."""
         found = (
             _describe(schedule, attempts)
             for schedule, attempts in self._attempts.items()
             if attempts.last_at - attempts.first_at > schedule.timing.retry * schedule.timing.delay_before_retry
-            and not is_suspended(schedule)
+            and not is_expected(schedule)
         )
         return tuple(dict.fromkeys(islice(found, MAX_LISTED)))
+
+
+def bound_device(checker: Checker) -> str | None:
+    """The interface that a check needs."""
+    return None if isinstance(checker, MiscCheck) else checker.connect.bind_if
 
 
 def _describe(schedule: CheckSchedule, attempts: _Attempts) -> KeptResult:

@@ -1,4 +1,4 @@
-"""Watches the addresses of this machine, for ha_suspend, and for directors that are real servers."""
+"""Watches the addresses of this machine, for ha_suspend, for bind_if, and for directors that are real servers."""
 
 from __future__ import annotations
 
@@ -22,12 +22,19 @@ class LocalAddresses:
         self._links = LinuxLinks()
         self._devices: dict[str, frozenset[Address]] = {}
         self._reported: dict[str, frozenset[Address]] | None = None
+        self._descriptor: int | None = None
 
     def begin(self) -> None:
         self._devices = {name: frozenset(facts.addresses) for name, facts in self._links.dump().items()}
-        descriptor = self._links.watch(self._device_changed, lambda device, address: None)
-        asyncio.get_running_loop().add_reader(descriptor, self._read)
+        self._descriptor = self._links.watch(self._device_changed, lambda device, address: None)
+        asyncio.get_running_loop().add_reader(self._descriptor, self._read)
         self._report()
+
+    def close(self) -> None:
+        if self._descriptor is not None:
+            asyncio.get_running_loop().remove_reader(self._descriptor)
+            self._descriptor = None
+        self._links.close()
 
     def _device_changed(self, name: str, facts: InterfaceFacts | None) -> None:
         self._devices[name] = frozenset(() if facts is None else facts.addresses)
@@ -38,8 +45,9 @@ class LocalAddresses:
         self._report()
 
     def _catch_up(self) -> None:
-        self._links.catch_up()
-        self._report()
+        if self._descriptor is not None:
+            self._links.catch_up()
+            self._report()
 
     def _report(self) -> None:
         found = {name: addresses for name, addresses in self._devices.items() if addresses}

@@ -15,6 +15,7 @@ from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_settings import SyncRole
 from pyvrrp.core.lvs.ipvs_table import Dump, Operation, Table
+from pyvrrp.core.lvs.kept_results import bound_device
 from pyvrrp.core.lvs.messages import (
     Action,
     AddressesChanged,
@@ -67,7 +68,7 @@ from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.checkers import BfdCheck, FileCheck
 from pyvrrp.model.config import Config
-from pyvrrp.model.lvs import Protocol, ServiceKey
+from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.observe.control import POOL_HEALTH
@@ -107,6 +108,11 @@ SHARE: Final = 50
 _PORT_STATES: Final[Mapping[type[CheckFailed], PortState]] = {Refused: PortState.REFUSES, NotReached: PortState.SILENT}
 
 ReportAction: TypeAlias = ReportRealServer | ReportVirtualServer | ReportChecker | ReportFirstFailure | ReportIpvs
+
+
+def _depends_on_addresses(virtual: VirtualServer) -> bool:
+    checkers = (checker for server in virtual.real_servers.kinds() for checker in server.checkers)
+    return virtual.ha_suspend or could_balance_twice(virtual) or any(map(bound_device, checkers))
 
 
 class CheckersRole(Role[LvsSnapshot]):
@@ -303,6 +309,8 @@ class CheckersRole(Role[LvsSnapshot]):
             self._notifications.stop(alive)
         if self._port_probes is not None:
             self._port_probes.close()
+        if self._addresses is not None:
+            self._addresses.close()
         await self._runner.close()
         if self._files is not None:
             self._files.close()
@@ -336,9 +344,7 @@ class CheckersRole(Role[LvsSnapshot]):
 
     def _watch_addresses(self, config: Config) -> None:
         """Watch the addresses of this machine, if a virtual server depends on them."""
-        if self._addresses is None and any(
-            virtual.ha_suspend or could_balance_twice(virtual) for virtual in config.virtual_servers
-        ):
+        if self._addresses is None and any(map(_depends_on_addresses, config.virtual_servers)):
             from pyvrrp.workers.checkers.local_addresses import LocalAddresses
 
             self._addresses = LocalAddresses(self._addresses_changed)

@@ -224,6 +224,23 @@ async def test_a_check_that_cannot_be_made_leaves_the_server_in_the_pool(
     await hosted.role.stop()
 
 
+@pytest.mark.parametrize(("vip", "is_master"), [("127.0.0.1:80", True), ("192.0.2.99:80", False)])
+async def test_a_missing_interface_is_a_kept_result_only_on_the_master(
+    hosted: Hosted, backends: list[Backend], vip: str, is_master: bool
+) -> None:
+    server = real_server(backends[0], replace(TIMING, retry=0))
+    (check,) = server.checkers
+    assert isinstance(check, TcpCheck)
+    server = replace(server, checkers=(replace(check, connect=replace(check.connect, bind_if="absent0")),))
+    (pool,) = config(server).virtual_servers
+    pool = replace(pool, key=replace(VIP, endpoint=Endpoint.parse(vip)))
+    hosted.role.start(replace(config(), virtual_servers=(pool,)), None)
+    kept = hosted.role._balancer._kept_results
+    await hosted.until(lambda: bool(kept.snapshot(lambda _: False)))
+    assert bool(hosted.snapshot().kept_results) is is_master
+    await hosted.role.stop()
+
+
 async def test_udp_servers_are_checked_too(hosted: Hosted) -> None:
     with closed_udp_port() as port:
         gone = Endpoint(ip_address("127.0.0.1"), port)
