@@ -80,6 +80,8 @@ def test_old_and_new_names_refer_to_each_other(capsys: pytest.CaptureFixture[str
     assert "write `track_file` instead" in capsys.readouterr().out
     explain("vrrp_instance", "garp_extra_if")
     assert "old name: `vmac_garp_intvl`" in capsys.readouterr().out
+    explain("TCP_CHECK", "retry")
+    assert "old name" not in capsys.readouterr().out, "nb_get_retry has no effect there"
 
 
 @pytest.mark.parametrize("width", [40, 80])
