@@ -21,9 +21,8 @@ PROBE_INTERVAL: Final[Micros] = SECOND // 5
 """The time between two probes of a server, unless `PROBES_PER_SECOND` makes it longer."""
 PROBES_PER_SECOND: Final = 500
 """The limit for the probes of all servers together."""
-LONGEST_DELAY_LOOP: Final[Micros] = 6 * SECOND
-"""A server with rarer checks gets probes only with `redispatch`, because a single one can make its firewall ban this
-director. `ufw limit` does that at the sixth connection in 30 s, which more frequent checks and a retry reach anyway."""
+_LONGEST_DELAY_LOOP: Final[Micros] = 6 * SECOND
+_WEB_PORTS: Final = (80, 443)
 _FTP_PORT: Final = 21
 
 
@@ -64,6 +63,15 @@ def connects_like_clients(virtual: VirtualServer, server: RealServer, checker: C
     if not isinstance(checker, (TcpCheck, HttpCheck, SmtpCheck)):
         return False
     return checker.connect.target == client_target(virtual, server)
+
+
+def has_room_for_probes(checker: Checker, port: int) -> bool:
+    """Whether a port with this check cannot have a limit so low that a few probes would get this director banned.
+
+    `ufw limit` bans an address at its sixth connection in 30 s. Frequent checks and their retry would reach that limit
+    themselves, and so would a browser.
+    """
+    return checker.timing.delay_loop <= _LONGEST_DELAY_LOOP or isinstance(checker, HttpCheck) or port in _WEB_PORTS
 
 
 def is_probed(virtual: VirtualServer) -> bool:

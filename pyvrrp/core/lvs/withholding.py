@@ -9,7 +9,7 @@ A server in doubt is *withheld*: it has weight 0 in IPVS, and nothing else chang
 - It is silent, and more than half of the servers are in doubt or have just lost a SYN. The whole pool is overloaded.
 - It drops some probes and answers others. It has a limit for each address, or is overloaded. Its probes pause, and
   until they resume only its checks decide.
-- Its checks are rare, and the pool lacks `redispatch`. Its firewall may allow no probe, so only its checks decide.
+- It is no web server, its checks are rare, and the pool lacks `redispatch`. Its firewall may allow no probe.
 
 `model.redispatch` says to which pools all this applies.
 """
@@ -39,7 +39,7 @@ from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.model.checkers import ConnectOptions, MiscCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey, VirtualServer
-from pyvrrp.model.redispatch import LONGEST_DELAY_LOOP, client_target, connects_like_clients, why_not_withholding
+from pyvrrp.model.redispatch import client_target, connects_like_clients, has_room_for_probes, why_not_withholding
 from pyvrrp.net import Address
 from pyvrrp.time_units import MINUTE, SECOND, Micros
 
@@ -260,11 +260,14 @@ class Withholding:
         return self.is_active and server.takes_connections and not self.pool.sorry_in_use
 
     def _may_be_probed(self, server: RealServerState) -> bool:
-        """Whether it has the keyword, or frequent checks of the clients' port. Otherwise it is never in doubt."""
-        if client_target(self.pool.config, replace(server.config, endpoint=server.endpoint)) is None:
+        """Whether it has the keyword, or a check of the clients' port that allows probes. Others are never in doubt."""
+        target = client_target(self.pool.config, replace(server.config, endpoint=server.endpoint))
+        if target is None:
             return False
-        frequent = (schedule for schedule in server.checkers if schedule.timing.delay_loop <= LONGEST_DELAY_LOOP)
-        return self.pool.config.redispatch or any(map(self._is_at_clients_port, frequent))
+        return self.pool.config.redispatch or any(
+            self._is_at_clients_port(schedule) and has_room_for_probes(schedule.aimed_checker, target.port)
+            for schedule in server.checkers
+        )
 
     def _is_at_clients_port(self, schedule: CheckSchedule) -> bool:
         server = replace(self.pool.servers[schedule.server].config, endpoint=schedule.server)

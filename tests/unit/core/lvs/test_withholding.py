@@ -36,6 +36,7 @@ ALL = [1, 1, 1]
 BOTH_WAYS = pytest.mark.parametrize("redispatch", [False, True], ids=["by default", "with redispatch"])
 FAILURES = pytest.mark.parametrize("failure", [refusing, silent])
 REPORTS = (ReportRealServer, ReportVirtualServer, ReportChecker)
+SSH = [Endpoint(place.address, 22) for place in (RS1, RS2, RS3)]
 
 
 def server(at: Endpoint, *, retry: int = 30, loop: int = 2, port: int = 80, **options: Any) -> RealServer:
@@ -287,10 +288,9 @@ def test_no_slow_start_follows() -> None:
     [
         pool(persistence_timeout=300),
         pool(server(RS1, port=8080), server(RS2), server(RS3)),
-        pool(server(RS1, loop=7), server(RS2), server(RS3)),
         pool(server(RS1)),
     ],
-    ids=["persistence", "another check", "rare checks", "one server"],
+    ids=["persistence", "another check", "one server"],
 )
 def test_a_reload_that_ends_the_rule_restores_the_weight(changed: Config) -> None:
     site = withheld()
@@ -400,12 +400,12 @@ def test_so_it_does_without_the_keyword_after_its_restart(rate: int, burst: int,
 def test_a_restart_causes_no_ban_without_the_keyword(hits: int, seconds: int, loop: int, retry_after: int) -> None:
     """The first is `ufw limit`. The checks and one retry stay below each limit."""
     timing = replace(TIMING, delay_loop=loop * SECOND, retry=1, delay_before_retry=retry_after * SECOND)
-    checks = (TcpCheck(timing=timing, connect=ConnectOptions(target=place)) for place in (RS1, RS2))
+    checks = (TcpCheck(timing=timing, connect=ConnectOptions(target=place)) for place in SSH[:2])
     site = ProbedSite(pool(*(RealServer(endpoint=one.connect.target, checkers=(one,)) for one in checks)))
-    ban = site.ports[RS1] = Ban(hits, seconds)
+    ban = site.ports[SSH[0]] = Ban(hits, seconds)
     site.run(seconds + loop)
     ban.port = refusing
-    site.run(loop, lambda: site.shown(RS1).checkers[0].last_error)
+    site.run(loop, lambda: site.shown(SSH[0]).checkers[0].last_error)
     site.run(retry_after - 0.5)
     ban.port = accepting
     site.run(1)
@@ -414,12 +414,28 @@ def test_a_restart_causes_no_ban_without_the_keyword(hits: int, seconds: int, lo
 
 @FAILURES
 def test_a_server_with_rare_checks_gets_no_probe_without_the_keyword(failure: Port) -> None:
-    site = running(pool(server(RS1), server(RS2, loop=7), server(RS3)))
-    site.ports[RS2] = failure
+    first, rare, _ = SSH
+    site = running(pool(*(server(place, port=22, loop=7 if place == rare else 2) for place in SSH)))
+    site.ports[rare] = failure
     assert site.weights_during(15) == {(1, 1, 1)}
-    site.ports.update({RS1: silent, RS2: accepting})
+    site.ports.update({first: silent, rare: accepting})
     assert site.run(15, lambda: site.weights == [0, 1, 1]) < 15
-    assert site.probed(RS2) == [], "nor is it a witness"
+    assert site.probed(rare) == [], "nor is it a witness"
+
+
+@FAILURES
+def test_a_web_server_with_rare_checks_is_withheld(failure: Port) -> None:
+    site = running(pool(*(server(place, loop=60) for place in (RS1, RS2, RS3))))
+    site.ports[RS1] = failure
+    assert site.run(70, lambda: site.weights == [0, 1, 1]) < 70
+
+
+def test_a_reload_to_rare_checks_restores_the_weight() -> None:
+    site = running(pool(*(server(place, port=22) for place in SSH)))
+    site.ports[SSH[0]] = refusing
+    assert site.run(5, lambda: site.weights == [0, 1, 1]) < 5
+    site.reload(pool(*(server(place, port=22, loop=7) for place in SSH)))
+    assert site.weights == ALL
 
 
 def test_so_does_a_server_whose_firewall_counts_dropped_packets_too() -> None:
