@@ -49,37 +49,48 @@ class Verdict(Enum):
 def ask(gateway: Address, device: str, own: Address, vip: Address) -> Verdict:
     """`own` is the server's address in the network of the gateway. Raises OSError without CAP_NET_RAW."""
     with closing(PacketSocket(_FILTER, device=device, is_filter_optional=True)) as line:
-        own_mac = line.mac(device)
-        gateway_mac = own_mac and _find_mac(line, device, neighbors.question(own_mac, gateway, own), gateway)
-        if not own_mac or not gateway_mac:
+        if not (own_mac := line.mac(device)):
+            return Verdict.UNKNOWN
+        who_is_gateway = neighbors.question(own_mac, gateway, own)
+        if not (gateway_mac := _find_mac(line, device, who_is_gateway, gateway)):
             return Verdict.UNKNOWN
         tokens = {vip: os.urandom(8), own: os.urandom(8)}
         questions = [neighbors.question(own_mac, address, own) for address in (_UNUSED, vip)]
         for source, token in tokens.items():
             path = probes.Path(own_mac, gateway_mac, source, own)
             questions.append(probes.udp_frame(path, _TRACEROUTE_PORT, _TRACEROUTE_PORT, token))
-        forwards_own, its_addresses = False, set()
-        for frame in _exchange(line, device, questions):
-            if tokens[vip] in frame:
-                return Verdict.FORWARDS
-            forwards_own |= tokens[own] in frame
-            if (owner := neighbors.decode_ownership(frame)) and owner.mac == gateway_mac:
-                its_addresses.add(owner.address)
-    if vip in its_addresses and _UNUSED not in its_addresses:
+        questions.append(who_is_gateway)  # its answer comes after all others
+        verdict, forwards_own, its_addresses = Verdict.UNKNOWN, False, set()
+        for _ in range(_ATTEMPTS):
+            for frame in _exchange(line, device, questions):
+                if tokens[vip] in frame:
+                    return Verdict.FORWARDS
+                forwards_own |= tokens[own] in frame
+                if (owner := neighbors.decode_ownership(frame)) and owner.mac == gateway_mac:
+                    its_addresses.add(owner.address)
+                verdict = _judge(has_vip=vip in its_addresses and _UNUSED not in its_addresses, forwards=forwards_own)
+                if verdict is Verdict.UNKNOWN and owner and owner.address == gateway:
+                    break  # only a finding needs the time for a late packet from the VIP
+    return verdict
+
+
+def _judge(*, has_vip: bool, forwards: bool) -> Verdict:
+    """For a gateway that has not forwarded the packet from the VIP. `forwards`: the other packet."""
+    if has_vip:
         return Verdict.HAS_VIP
-    return Verdict.DROPS if forwards_own else Verdict.UNKNOWN
+    return Verdict.DROPS if forwards else Verdict.UNKNOWN
 
 
 def _find_mac(line: PacketSocket, device: str, question: bytes, address: Address) -> bytes | None:
-    owners = filter(None, map(neighbors.decode_ownership, _exchange(line, device, [question])))
+    frames = (frame for _ in range(_ATTEMPTS) for frame in _exchange(line, device, [question]))
+    owners = filter(None, map(neighbors.decode_ownership, frames))
     return next((owner.mac for owner in owners if owner.address == address), None)
 
 
 def _exchange(line: PacketSocket, device: str, questions: Sequence[bytes]) -> Iterator[bytes]:
-    """Send the frames several times, and yield those that arrive for this machine meanwhile."""
-    for _ in range(_ATTEMPTS):
-        for question in questions:
-            line.try_send(device, question)
-        end = time.monotonic() + _WAIT_SECONDS
-        while (left := end - time.monotonic()) > 0 and line.wait(left):
-            yield from (frame.data for frame in line.receive() if frame.is_for_this_device)
+    """Send the frames, and yield those that arrive for this machine during one attempt."""
+    for question in questions:
+        line.try_send(device, question)
+    end = time.monotonic() + _WAIT_SECONDS
+    while (left := end - time.monotonic()) > 0 and line.wait(left):
+        yield from (frame.data for frame in line.receive() if frame.is_for_this_device)
