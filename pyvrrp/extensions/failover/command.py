@@ -220,6 +220,7 @@ async def resume(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
     if names.isdisjoint(saved(running)):
         reasons = {instance.gives_way for instance in await read_states(running, names) if instance.state == "BACKUP"}
         if reasons <= {"", Cause.DHCP_CLIENT}:  # that ends by itself
+            running.require_overrides()
             return False
         # Its unit did not work. The end of a failover ends this, too.
         await save(running, saved(running) | dict.fromkeys(names, Failover.ON.value))

@@ -128,6 +128,8 @@ async def undrain(running: RunningConfig, arguments: Mapping[str, JSON], shared:
     if virtual_name is not None:
         drained = {str(real.endpoint) for _, real in check_server(running.config, server, virtual_name) if real.drained}
         ended = [name for name in ended if name in drained]
+    if not ended:
+        running.require_overrides()
     # The server can be drained on another director, even if it is neither drained nor configured here.
     names = {*ended, *(str(real.endpoint) for _, real in find(running.config, server, virtual_name))}
     if shared is not None:
@@ -163,6 +165,7 @@ async def undrain_this_director(running: RunningConfig) -> JSON:
     """Whether the director was drained."""
     values = saved(running)
     if DIRECTOR not in values:
+        running.require_overrides()
         return False
     del values[DIRECTOR]
     running.log(Level.INFO, "pyvrrp undrain: this director serves clients again")

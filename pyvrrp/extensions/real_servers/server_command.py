@@ -92,8 +92,7 @@ async def _run(running: RunningConfig, request: _Request) -> JSON:
 
 
 async def _run_in_turn(running: RunningConfig, request: _Request, may_wait: bool) -> JSON:
-    if running.lacks_overrides:
-        raise BadRequestError(f"{running.overrides.path} cannot be read yet. Nothing was changed")
+    running.require_overrides()
     adds = request.action == "add"
     places = _places(running, request)
     weights: Sequence[int | None] = [request.weight] * len(places)

@@ -24,6 +24,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.observe.codec import JSON
+from pyvrrp.observe.control import BadRequestError
 from pyvrrp.runtime.log import Log
 from pyvrrp.supervision.configuration import Reread, log_lines, missing_right_lines, needs_restart, reload_refusal
 from pyvrrp.supervision.device_names import with_device_names
@@ -557,6 +558,14 @@ class RunningConfig:
         """
         self.saver.save(command, value)
         return await self.reapply()
+
+    def require_overrides(self) -> None:
+        """Raise BadRequestError while the saved settings are unknown, for a command that depends on them."""
+        if self.lacks_overrides:
+            raise BadRequestError(
+                f"{self.overrides.path} cannot be read yet, so the settings of earlier commands are unknown."
+                " Nothing was changed. Try again when pyvrrp show no longer reports that"
+            )
 
     def read_overrides(self) -> None:
         """Save what the start has changed. If the saved settings could not be read then, apply them later."""

@@ -102,6 +102,9 @@ class SimulatedSupervisor:
         except BadRequestError as error:
             raise RefusedError(str(error)) from error
 
+    def require_overrides(self) -> None:
+        """They are always known."""
+
     async def override(self, command: str, value: object) -> Result:
         self.overrides.save(command, value)
         before = self.serving()

@@ -63,7 +63,7 @@ class SlowWorkers(Running):
     def edit(self, text: str) -> None:
         Path(self.file).write_text(text + INCLUDE)
 
-    async def ask(self, name: str, **arguments: Any) -> Any:
+    async def ask(self, name: str, /, **arguments: Any) -> Any:
         """Run a command as the control socket does. A refusal is returned as text."""
 
         async def no_shared_drains() -> None:
