@@ -12,11 +12,14 @@ from pyvrrp.core.lvs.drain_orders import Protection
 from pyvrrp.core.lvs.serving import health_name
 from pyvrrp.extensions.real_servers.drains import NotNowError
 from pyvrrp.extensions.real_servers.lookup import find
-from pyvrrp.extensions.real_servers.pools import why_last
+from pyvrrp.extensions.real_servers.pools import read_health, why_last
+from pyvrrp.model.checkers import NetworkCheck
 
 if TYPE_CHECKING:
     from pyvrrp.extensions.real_servers.pools import Health
     from pyvrrp.model.lvs import ServiceKey
+    from pyvrrp.model.real_server import RealServer
+    from pyvrrp.net import Address
     from pyvrrp.supervision.reload.running_config import RunningConfig
 
 FIRST_CHECK_SECONDS: Final = 30.0
@@ -28,6 +31,28 @@ _Result = TypeVar("_Result")
 
 class _UncheckedError(Exception):
     """The pools can spare the server as soon as other ones have passed their first checks."""
+
+
+async def read_health_for(running: RunningConfig, server: str, virtual_name: str | None) -> Health:
+    """The health by which to judge a command for this server.
+
+    A backup cannot run checks from a VIP, so a new server never passes them there. Such a pool counts as suspended.
+    """
+    pools = {virtual.key: virtual for virtual, _ in find(running.config, server, virtual_name)}
+    sources = {key: list(map(_check_sources, virtual.real_servers.kinds())) for key, virtual in pools.items()}
+    absent: set[Address] = set()
+    if any(map(all, sources.values())):
+        backups = {state.name for state in await running.workers.read_instances() if not state.is_master}
+        instances = (instance for instance in running.config.vrrp_instances if instance.name in backups)
+        absent = {vip.address for instance in instances for vip in instance.addresses}
+    health = await read_health(running)
+    health.suspended |= {str(key) for key, servers in sources.items() if all(own & absent for own in servers)}
+    return health
+
+
+def _check_sources(real: RealServer) -> set[Address]:
+    sources = (check.connect.bindto for check in real.checkers if isinstance(check, NetworkCheck))
+    return {source.address for source in sources if source is not None}
 
 
 def refuse_last(

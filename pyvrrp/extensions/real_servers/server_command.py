@@ -18,10 +18,10 @@ from pyvrrp.config.lvs.server_changes import ChangeError, PoolIndex, parse_chang
 from pyvrrp.core.lvs.drain_orders import Protection
 from pyvrrp.core.notes import Level
 from pyvrrp.extensions.real_servers.drains import NotNowError
-from pyvrrp.extensions.real_servers.last_server import after_first_checks, refuse_last
+from pyvrrp.extensions.real_servers.last_server import after_first_checks, read_health_for, refuse_last
 from pyvrrp.extensions.real_servers.lookup import check_server, machine_or_server_name
 from pyvrrp.extensions.real_servers.new_servers import default_weights, new_places
-from pyvrrp.extensions.real_servers.pools import read_health, scheduler_warnings, unserved_pools
+from pyvrrp.extensions.real_servers.pools import scheduler_warnings, unserved_pools
 from pyvrrp.extensions.real_servers.saved_servers import SavedServers
 from pyvrrp.model.packed_servers import RealServers
 from pyvrrp.observe.control import BadRequestError
@@ -101,7 +101,7 @@ async def _run_in_turn(running: RunningConfig, request: _Request, may_wait: bool
         weights, warnings = await default_weights(running, places)
     changes = tuple(_change(*place, weight) for place, weight in zip(places, weights, strict=True))
     before, state = running.pools, _plan(running, changes, is_saved=request.is_saved, adds=adds)
-    health = await read_health(running) if request.takes_out else None
+    health = await read_health_for(running, request.server, request.virtual_name) if request.takes_out else None
     if health is not None and not (adds or request.is_forced):
         # A drain does not wait for a turn, so nothing may be awaited between this decision and the change.
         refuse_last(

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.lvs.drain_orders import Drains, Outcome, Protection, Subject, rank, subject_of
 from pyvrrp.core.notes import Level
 from pyvrrp.extensions.real_servers.drains import NotNowError, SilentMasterError, save, saved
-from pyvrrp.extensions.real_servers.last_server import after_first_checks, refuse_last
+from pyvrrp.extensions.real_servers.last_server import after_first_checks, read_health_for, refuse_last
 from pyvrrp.extensions.real_servers.lookup import check_server, find, pools_with
 from pyvrrp.extensions.real_servers.orders import decide, log_drains, save_and_share
 from pyvrrp.extensions.real_servers.pools import Health, read_health
@@ -93,7 +93,7 @@ async def _try_plain_drain(
     running: RunningConfig, shared: SharedDrains | None, server: str, virtual_name: str | None, may_wait: bool
 ) -> JSON:
     masters, judged = await _ask_reachable_masters(running, shared, server, virtual_name)
-    health = await read_health(running)
+    health = await read_health_for(running, server, virtual_name)
     outcome = _decide_here(running, shared, health, server, virtual_name, judged, Protection.KNOWN_LAST, may_wait)
     log_drains(running, outcome)
     if shared is None:

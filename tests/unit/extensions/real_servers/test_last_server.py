@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from pyvrrp.extensions.real_servers import last_server
+from tests.topology.helpers.lab import VIP, instance
 from tests.unit.extensions.real_servers.helpers.slow_workers import CHECK, SlowWorkers, pool
+from tests.unit.observe.helpers.example_status import MASTER
 
 A, B, NEW = (f"10.0.0.{number}:80" for number in (1, 2, 3))
 TAKE = pytest.mark.parametrize("how", ["remove", "weight"])
@@ -113,3 +117,18 @@ async def test_it_does_not_wait_for_checks_that_are_suspended(tmp_path: Path) ->
     director.workers.read_snapshot.reset_mock()
     assert isinstance(await director.server("remove", A), dict)
     assert director.workers.read_snapshot.call_count == 1
+
+
+@TAKE_OR_DRAIN
+@pytest.mark.parametrize("is_master", [False, True])
+async def test_a_backup_cannot_wait_for_a_check_from_a_vip(
+    tmp_path: Path, how: str, is_master: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(last_server, "FIRST_CHECK_SECONDS", 0.02)
+    check = f"TCP_CHECK {{\nbindto {VIP}\n}}\n"
+    director = SlowWorkers(tmp_path, instance(MASTER.name) + pool({A: 1}, check=check))
+    director.workers.read_instances = AsyncMock(return_value=[MASTER if is_master else replace(MASTER, state="BACKUP")])
+    await director.server("add", NEW)
+    assert ("it is the last server" in str(await take(director, how, A))) == is_master
+    if not is_master and how != "remove":
+        assert "it is the last server" in await take(director, how, NEW)
