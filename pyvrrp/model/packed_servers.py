@@ -180,6 +180,9 @@ class RealServers(Sequence[RealServer]):
             else:
                 yield from map(part[0].at, endpoints(part[1]))
 
+    def __bool__(self) -> bool:
+        return bool(self._parts)
+
     def __len__(self) -> int:
         return sum(1 if isinstance(part, RealServer) else len(part[1][1]) for part in self._parts)
 
