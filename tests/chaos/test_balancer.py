@@ -9,7 +9,7 @@ import pytest
 from tests.chaos.helpers.sequences import explore, replay, shorten
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 60
+COST = 35
 SECONDS = 30
 """For each random sequence."""
 SHORTEN = 120
@@ -23,7 +23,8 @@ FOUND = {
 """Corrected faults, by what went wrong."""
 
 
-@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.release)])
+@pytest.mark.release
+@pytest.mark.parametrize("seed", [1, 2])
 def test_random_sequence(seed: int) -> None:
     _, failure = explore("balancer", seed, time.monotonic() + SECONDS)
     if failure is not None:

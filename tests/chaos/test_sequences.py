@@ -53,7 +53,8 @@ FOUND = {
 
 
 @pytest.mark.root
-@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.release) for seed in (2, 3, 4))])
+@pytest.mark.release
+@pytest.mark.parametrize("seed", [1, 2, 3, 4])
 def test_random_sequence(seed: int) -> None:
     _, failure = explore("directors", seed, time.monotonic() + SECONDS)
     if failure is not None:

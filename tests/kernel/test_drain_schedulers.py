@@ -86,7 +86,14 @@ def has_fallback(bed: TrafficBed) -> bool:
 
 
 # The test kernel has no twos.
-@pytest.mark.parametrize("scheduler", [name for name in SCHEDULERS if name not in ("sh", "mh", "dh", "twos")])
+@pytest.mark.parametrize(
+    "scheduler",
+    [
+        pytest.param(name, marks=() if name in ("wlc", "lblc", "fo") else pytest.mark.release)
+        for name in SCHEDULERS
+        if name not in ("sh", "mh", "dh", "twos")
+    ],
+)
 def test_other_servers_get_all_clients(bed: TrafficBed, scheduler: str) -> None:
     bed.reload(conf(scheduler, weight=100))
     assert f"-s {scheduler}" in bed.table()[0]

@@ -15,7 +15,7 @@ from tests.topology.helpers.net import inside
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 65
+COST = 45
 SERVERS = ("rs1", "rs2")
 
 
@@ -58,6 +58,7 @@ def connect_to_both(bed: InitBed, stack: ExitStack) -> list[Connection]:
     return connections
 
 
+@pytest.mark.release
 def test_a_graceful_shutdown_and_a_power_loss(stack: ExitStack, tmp_path: Path) -> None:
     bed = start(stack, tmp_path)
     connections = connect_to_both(bed, stack)

@@ -12,10 +12,10 @@ import pytest
 from examples.lab.tracebacks import find_tracebacks
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 45
 LAB = Path(__file__).resolve().parents[2] / "examples" / "lab"
 
 
+@pytest.mark.release
 def test_connections_survive_when_directors_leave_and_return() -> None:
     acts = "drain,undrain,kill"
     command = [sys.executable, LAB / "run_local.py", "--routing", "bird", "--fast", "--patient", "--acts", acts]

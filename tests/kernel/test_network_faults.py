@@ -18,7 +18,7 @@ from tests.topology.helpers.daemons import OURS
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 
-COST = 60
+COST = 100
 OBSERVED_SECONDS = {"clients": 7, "servers": 20}
 """By the side of the fault: longer than a wrong takeover would need. Health checks take longer than VRRP."""
 

@@ -14,7 +14,6 @@ from tests.topology.helpers.daemons import pyvrrp
 from tests.topology.helpers.lab import instance
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
-COST = 60
 
 
 def test_an_outage_through_a_restart_and_a_failover(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ from tests.kernel.helpers.traffic_bed import CLIENT, FAMILIES, PORT, VIP
 from tests.topology.helpers.waiting_clients import KEYWORD, LINK, is_established
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 200
+COST = 210
 
 VERDICT_IS_OVER = seconds(PATIENCE) + 3
 

@@ -55,7 +55,9 @@ def assert_clients_go_to(bed: InitBed, *names: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("recipe", "usual"), [(SHARED, ("rs1", "rs2")), (ONE_AT_A_TIME, ("rs1",))], ids=["sorry server", "fo"]
+    ("recipe", "usual"),
+    [(SHARED, ("rs1", "rs2")), pytest.param(ONE_AT_A_TIME, ("rs1",), marks=pytest.mark.release)],
+    ids=["sorry server", "fo"],
 )
 def test_a_standby_is_checked_and_used_last(bed: InitBed, recipe: str, usual: tuple[str, ...]) -> None:
     start(bed, with_recipe(bed, recipe))

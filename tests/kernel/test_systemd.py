@@ -20,7 +20,7 @@ from tests.topology.helpers.net import Net, monitored
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 185
+COST = 140
 
 ROOT = Path(__file__).resolve().parents[2]
 CONF = Path("/etc/keepalived/keepalived.conf")
@@ -193,6 +193,7 @@ def test_scripts_can_do_what_they_can_under_keepalived(systemd: Systemd, device:
     assert found["pyvrrp"].splitlines() == found["keepalived"].splitlines()
 
 
+@pytest.mark.release
 def test_the_hardened_service(systemd: Systemd, device: str, tmp_path: Path) -> None:
     """With conf/pyvrrp.service.d/hardened.conf."""
     drop_in = UNITS / "pyvrrp.service.d/hardened.conf"
@@ -221,6 +222,7 @@ def test_the_hardened_service(systemd: Systemd, device: str, tmp_path: Path) -> 
         shutil.rmtree(drop_in.parent)
 
 
+@pytest.mark.release
 def test_a_unit_runs_on_the_master_only(systemd: Systemd, device: str) -> None:
     """The unit runs already when pyvrrpd starts, and the state changes every 30 ms. Then pyvrrpd is killed."""
     seen, fault = Path("/run/seen"), Path("/run/fault")

@@ -19,7 +19,6 @@ from tests.topology.helpers.commands import install_program, own_package, replac
 from tests.topology.helpers.net import monitored
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
-COST = 60
 FAMILIES = ("inet", "inet6")
 
 

@@ -146,9 +146,17 @@ FAULTS = {
         by_test="its unit radvd.service",
     ),
 }
+SIMILAR_FAULTS = ("IPv4 forwarding", "forward rule", "IPv6 default route")
+"""CI has another fault of the same kind."""
 
 
-@pytest.mark.parametrize("fault", FAULTS.values(), ids=FAULTS)
+@pytest.mark.parametrize(
+    "fault",
+    [
+        pytest.param(fault, id=name, marks=pytest.mark.release if name in SIMILAR_FAULTS else ())
+        for name, fault in FAULTS.items()
+    ],
+)
 def test_a_broken_backup_does_not_pass(site: GatewaySite, fault: Fault) -> None:
     site.second(fault.cause)
     try:

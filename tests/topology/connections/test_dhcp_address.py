@@ -171,6 +171,7 @@ def test_the_provider_changes_its_router(lab: Lab, provider: Provider) -> None:
     assert reaches(provider.client)
 
 
+@pytest.mark.release
 def test_a_director_without_a_line_to_the_provider_is_not_master(lab: Lab, provider: Provider) -> None:
     provider.serve("dnsmasq")
     provider.start("d1")
@@ -204,6 +205,7 @@ def test_the_address_does_not_outlive_killed_processes(lab: Lab, provider: Provi
     lab.until(lambda: not lab.hosts["d1"].holds(ADDRESS), what="the next start removes it")
 
 
+@pytest.mark.release
 def test_a_restart_and_a_reload_change_only_what_they_must(lab: Lab, provider: Provider) -> None:
     host = lab.hosts["d1"]
     original = settings(host)
@@ -374,7 +376,7 @@ def test_the_page_of_the_modem_and_ipv6(lab: Lab, provider: Provider) -> None:
             command(lab, master, "failover", "VI_1")
 
 
-@pytest.mark.parametrize("name", ["d1", "d2"], ids=["master", "backup"])
+@pytest.mark.parametrize("name", ["d1", pytest.param("d2", marks=pytest.mark.release)], ids=["master", "backup"])
 def test_what_killed_processes_leave_is_removed_by_systemd(lab: Lab, provider: Provider, name: str) -> None:
     host = lab.hosts[name]
     original = settings(host)

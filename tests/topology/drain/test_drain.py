@@ -306,6 +306,7 @@ def test_no_client_notices_a_test(pair: Pair, lab: Lab) -> None:
     assert works(first)  # the test has taken longer than the duration
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("lab", [{"directors": 3}], indirect=True)
 def test_a_third_director_waits_for_the_end_of_a_drain(pair: Pair, lab: Lab) -> None:
     connection = pair.start().connect("d1")
@@ -341,7 +342,7 @@ def test_a_restart_is_refused_until_the_drain_has_ended(pair: Pair, lab: Lab) ->
     assert "was a backup already" in ended(pair.command("failover"))[1]
 
 
-@pytest.mark.parametrize("end", [Lab.stop, kill_daemon])
+@pytest.mark.parametrize("end", [pytest.param(Lab.stop, marks=pytest.mark.release), kill_daemon])
 def test_the_old_master_keeps_its_connections_if_the_new_one_ends(
     pair: Pair, lab: Lab, end: Callable[[Lab, str], object]
 ) -> None:
@@ -360,7 +361,7 @@ def test_the_old_master_keeps_its_connections_if_the_new_one_ends(
     pair.until_clean("d2", unchanged)
 
 
-@pytest.mark.parametrize("end", [Lab.stop, kill_daemon])
+@pytest.mark.parametrize("end", [pytest.param(Lab.stop, marks=pytest.mark.release), kill_daemon])
 def test_nothing_is_left_if_the_old_master_ends(pair: Pair, lab: Lab, end: Callable[[Lab, str], object]) -> None:
     unchanged = traces(lab.hosts["d1"])
     echo = pair.start()

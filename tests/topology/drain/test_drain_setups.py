@@ -186,7 +186,10 @@ def test_a_closed_connection_counts_only_if_its_client_answers(pair: Pair, lab: 
 
 @pytest.mark.parametrize(
     ("vip", "router", "far", "selector"),
-    [(VIP, "192.0.2.50", "203.0.113.5", "fwmark 7"), (VIP_6, "2001:db8::3", "2001:db8:f::5", f"from {VIP_6}")],
+    [
+        (VIP, "192.0.2.50", "203.0.113.5", "fwmark 7"),
+        pytest.param(VIP_6, "2001:db8::3", "2001:db8:f::5", f"from {VIP_6}", marks=pytest.mark.release),
+    ],
 )
 def test_answers_that_need_a_virtual_rule(pair: Pair, *, vip: str, router: str, far: str, selector: str) -> None:
     first = pair.lab.hosts["d1"]

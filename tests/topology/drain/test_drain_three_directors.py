@@ -113,6 +113,7 @@ def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site:
     site.finish(connections)
 
 
+@pytest.mark.release
 def test_the_drain_continues_if_the_expected_successor_loses_the_election(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     lab.make_late("d2", after="d1")

@@ -179,7 +179,7 @@ def test_a_backup_and_a_master_that_is_alone_stop_at_once(pair: Pair, lab: Lab) 
     assert not lab.holders()
 
 
-@pytest.mark.parametrize("is_draining", [False, True])
+@pytest.mark.parametrize("is_draining", [pytest.param(False, marks=pytest.mark.release), True])
 def test_two_directors_that_stop_together_do_not_wait(pair: Pair, lab: Lab, is_draining: bool) -> None:
     pair.start(LONG).connect("d1")
     lab.daemons["d1"].process.terminate()

@@ -139,6 +139,7 @@ def test_frr(director: Host) -> None:
         )
 
 
+@pytest.mark.release
 @NEEDS_FRR
 @pytest.mark.parametrize("several_paths", [False, True])
 def test_frr_with_bgp(net: Net, director: Host, several_paths: bool) -> None:
