@@ -102,6 +102,7 @@ def reason(status: int | None, said: str, messages: str, text: str) -> str | Non
     return None
 
 
+@pytest.mark.release
 def test_damaged_configurations_have_the_same_exit_status(host: Host, tmp_path: Path) -> None:
     file = tmp_path / "keepalived.conf"
     differ, explained, agree = [], 0, 0
@@ -194,6 +195,7 @@ def run_by_keepalived(host: Host, file: Path) -> set[str] | None:
         host.run("ipvsadm", "--clear")
 
 
+@pytest.mark.release
 @pytest.mark.uml
 def test_damaged_configurations_have_the_same_instances_and_virtual_servers(host: Host, tmp_path: Path) -> None:
     differ, compared = [], 0

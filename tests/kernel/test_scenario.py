@@ -16,8 +16,7 @@ from tests.kernel.helpers.nat_bed import GATEWAY, PORT, RATE, SERVERS, VIP, NatB
 from tests.topology.helpers.daemons import KEEPALIVED, OURS
 from tests.waiting import stretched
 
-pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 30
+pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 
 PROGRAMS = [OURS, KEEPALIVED] if os.environ.get("PYVRRP_CONTROL") else [OURS]
 MASTER_DOWN = 3 + 166 / 256

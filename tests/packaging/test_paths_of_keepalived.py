@@ -78,6 +78,7 @@ def ours(package: Path) -> set[str]:
     return files_of_deb(next(package.glob("pyvrrp_*.deb")))
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_debian_package_shares_no_path_with_keepalived(release: str, ours: set[str], downloads: Path) -> None:
     theirs = files_of_deb(next((downloads / release).iterdir()))
