@@ -308,7 +308,8 @@ def test_it_stays_withheld_until_it_accepts(change: str, redispatch: bool) -> No
     assert site.weights_during(0.5) == {(0, 1, 1)}
     assert site.shown(RS1).withheld_since == since
     site.ports[RS1] = accepting
-    assert site.run(5, lambda: site.weights == ALL) < 0.61
+    has_accepted_a_probe = redispatch and change != "restart"  # a new worker has seen only refusals
+    assert site.run(5, lambda: site.weights == ALL) < (0.21 if has_accepted_a_probe else 0.61)
     assert site.logged("ipvsadm") == site.logged("another program") == []
 
 
@@ -401,7 +402,7 @@ def test_a_restart_causes_no_ban_without_the_keyword(hits: int, seconds: int, lo
     """The first is `ufw limit`. The checks and one retry stay below each limit."""
     timing = replace(TIMING, delay_loop=loop * SECOND, retry=1, delay_before_retry=retry_after * SECOND)
     checks = (TcpCheck(timing=timing, connect=ConnectOptions(target=place)) for place in SSH[:2])
-    site = ProbedSite(pool(*(RealServer(endpoint=one.connect.target, checkers=(one,)) for one in checks)))
+    site = ProbedSite(pool(*(RealServer(endpoint=check.connect.target, checkers=(check,)) for check in checks)))
     ban = site.ports[SSH[0]] = Ban(hits, seconds)
     site.run(seconds + loop)
     ban.port = refusing

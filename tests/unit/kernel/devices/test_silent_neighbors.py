@@ -101,9 +101,12 @@ def test_witnesses_leave_turns_for_the_dead_servers(
     table, machine, vip = Table(monkeypatch, 4 * pools, ArpLimits(intervals=[interval, 0])), DeadServers(), bytes(4)
     table.dead, table.asked_at = set(table.servers[::4]), dict.fromkeys(table.servers, table.at - 10 * SECOND)
     members = {1 + number: table.servers[4 * number : 4 * number + 4] for number in range(pools)}
-    weights = {port: {Server(one, 80): one not in table.dead for one in its} for port, its in members.items()}
-    machine.note_table(table.at, {Service(vip, port): its for port, its in weights.items()})
-    machine.note_connections({Route(6, vip, port, 0, its[0], 80): [b""] for port, its in members.items()})
+    weights = {
+        port: {Server(address, 80): address not in table.dead for address in addresses}
+        for port, addresses in members.items()
+    }
+    machine.note_table(table.at, {Service(vip, port): servers for port, servers in weights.items()})
+    machine.note_connections({Route(6, vip, port, 0, addresses[0], 80): [b""] for port, addresses in members.items()})
     broken = set()
     for _ in range(seconds * SECOND // LOOK_INTERVAL):
         table.at += LOOK_INTERVAL
