@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Collection, Coroutine, Iterable
 from contextlib import suppress
 from dataclasses import asdict
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from pyvrrp.core.notes import Kind, Level
@@ -167,12 +168,15 @@ class Conflicts(Part):
         """Whether the program would find nothing. In doubt, it must run."""
         if self._contested or self._limits.longest:  # only the program can keep a limit, because that decodes frames
             return False
-        from pyvrrp.reachability.places import places_of  # a backup needs neither module
+        from pyvrrp.kernel import network_lock  # a backup needs none of these modules
+        from pyvrrp.reachability.places import places_of
         from pyvrrp.reachability.quiet_network import is_quiet
 
+        request = network_lock.Request(partial(places_of, list(map(_for_search, masters))))
+        while not request.wait():  # noqa: ASYNC110 - the thread cannot wake the event loop
+            await asyncio.sleep(network_lock.RETRY_SECONDS)
         try:
-            places = places_of(map(_for_search, masters))
-            return await is_quiet(list(places), {master.virtual_router_id for master in masters}, seconds)
+            return await is_quiet(list(request.result()), {master.virtual_router_id for master in masters}, seconds)
         except (KernelError, OSError):
             return False
 

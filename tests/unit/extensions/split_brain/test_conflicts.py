@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import threading
 from collections.abc import Collection
 from dataclasses import replace
 from ipaddress import ip_address
@@ -96,6 +98,25 @@ async def test_a_conflict_is_forgotten_when_the_instance_is_no_longer_master() -
     assert await master.scan() == []
     master.instance = instance
     assert await master.scan() == []
+
+
+async def test_the_event_loop_continues_while_a_search_waits_for_the_network_lock(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    lock_is_free, is_quiet = threading.Event(), AsyncMock(return_value=True)
+
+    def list_devices(_: object) -> dict[str, object]:
+        assert lock_is_free.wait(10), "the event loop has not run"
+        return {}
+
+    monkeypatch.setattr("pyvrrp.kernel.devices.vmacs.LinuxVmacs.dump", list_devices)
+    monkeypatch.setattr("pyvrrp.reachability.quiet_network.is_quiet", is_quiet)
+    master = ScannedMaster()
+    del master.conflicts._is_quiet
+    asyncio.get_running_loop().call_soon(lock_is_free.set)
+    assert await master.scan() == []
+    is_quiet.assert_awaited_once()
+    master.conflicts._search.assert_not_awaited()
 
 
 def test_daemons_that_take_over_together_do_not_search_together(monkeypatch: pytest.MonkeyPatch) -> None:
