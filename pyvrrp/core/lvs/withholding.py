@@ -345,10 +345,10 @@ class Withholding:
     # Probes
 
     def _ask_witnesses(self, changes: Changes) -> None:
-        for endpoint in islice(self.trusted, WITNESSES):
-            server = self.pool.servers[endpoint]
-            if self._may_be_probed(server) and (options := probe_options(server)) is not None:
-                changes.actions.append(ProbeOnce(self.pool.key, endpoint, options))
+        trusted = (self.pool.servers[endpoint] for endpoint in self.trusted)
+        for server in islice(filter(self._may_be_probed, trusted), WITNESSES):
+            if (options := probe_options(server)) is not None:
+                changes.actions.append(ProbeOnce(self.pool.key, server.endpoint, options))
 
     def _adjust_probes(self, endpoint: Endpoint, at: Micros, changes: Changes, *, again: bool = False) -> None:
         """Start or stop the probes of a server. `again`: tell running ones that its doubt has begun or ended."""

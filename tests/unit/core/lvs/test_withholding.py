@@ -424,6 +424,16 @@ def test_a_server_with_rare_checks_gets_no_probe_without_the_keyword(failure: Po
     assert site.probed(rare) == [], "nor is it a witness"
 
 
+def test_servers_with_rare_checks_do_not_take_the_places_of_witnesses() -> None:
+    *rare, failing, witness = (Endpoint(RS1.address + number, 22) for number in range(5))
+    site = running(
+        pool(*(server(place, port=22, loop=7 if place in rare else 2) for place in (*rare, failing, witness)))
+    )
+    site.ports[failing] = silent
+    assert site.run(15, lambda: site.weights == [1, 1, 1, 0, 1]) < 15
+    assert site.probed(witness) != []
+
+
 @FAILURES
 def test_a_web_server_with_rare_checks_is_withheld(failure: Port) -> None:
     site = running(pool(*(server(place, loop=60) for place in (RS1, RS2, RS3))))
