@@ -13,6 +13,7 @@ from pyvrrp.model.checkers import Checker, HttpCheck, SmtpCheck, TcpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
+from pyvrrp.net import WEB_PORTS
 from pyvrrp.time_units import SECOND, Micros
 
 SCHEDULERS: Final = ("rr", "wrr", "lc", "wlc", "sed", "nq", "twos")
@@ -22,7 +23,6 @@ PROBE_INTERVAL: Final[Micros] = SECOND // 5
 PROBES_PER_SECOND: Final = 500
 """The limit for the probes of all servers together."""
 _LONGEST_DELAY_LOOP: Final[Micros] = 6 * SECOND
-_WEB_PORTS: Final = (80, 443)
 _FTP_PORT: Final = 21
 
 
@@ -71,7 +71,7 @@ def has_room_for_probes(checker: Checker, port: int) -> bool:
     `ufw limit` bans an address at its sixth connection in 30 s. Frequent checks and their retry would reach that limit
     themselves, and so would a browser.
     """
-    return checker.timing.delay_loop <= _LONGEST_DELAY_LOOP or isinstance(checker, HttpCheck) or port in _WEB_PORTS
+    return checker.timing.delay_loop <= _LONGEST_DELAY_LOOP or isinstance(checker, HttpCheck) or port in WEB_PORTS
 
 
 def is_probed(virtual: VirtualServer) -> bool:
