@@ -32,7 +32,7 @@ def daemons(tmp_path: Path) -> Iterator[Pair]:
 
 
 def compare(daemons: Pair, step: str, *, new: str, old: str = "", differs: Collection[str] = ()) -> None:
-    """`differs`: the FIFOs for which keepalived may have more than one reader (docs/reference/differences.md)."""
+    """`differs`: the FIFOs for which keepalived may have two readers, or none (docs/reference/differences.md)."""
     theirs, ours = daemons
     until_ages(theirs, step, new=new, old=old, ignored=differs)
     until_ages(ours, step, new=new, old=old)
@@ -60,7 +60,7 @@ def test_reloads_that_add_and_remove_the_last_blocks_and_a_stop(daemons: Pair) -
     reload(daemons, INSTANCE + POOL + SESSION)
     compare(daemons, "the first pool and session", new=f"checkers bfd {READERS}", old="main vrrp")
     reload(daemons, POOL + SESSION)
-    compare(daemons, "the removal of the last instance", new=READERS, old=PROCESSES)
+    compare(daemons, "the removal of the last instance", new=READERS, old=PROCESSES, differs=["notify_fifo"])
     reload(daemons, INSTANCE)
     compare(daemons, "the removal of the last pool and session", new=READERS, old=PROCESSES, differs=["notify_fifo"])
 
