@@ -83,11 +83,11 @@ def test_a_killed_container_starts_again(lab: Lab, link: Path) -> None:
             try:
                 lab.until(lambda: host.holds(VIP) or process.poll() is not None, what="it is master, or has ended")
                 assert process.poll() is None
-                lab.until(lambda: pids[1].read_text(), what="the worker has its pid file")
+                lab.until(lambda: pids[1].exists() and pids[1].read_text(), what="the worker has its pid file")
             finally:
                 process.kill()
         lab.until(lambda: not host.processes(), what="the container has ended")
-        host.run("ip", "addr", "del", f"{VIP}/24", "dev", "eth0")
+        host.run("ip", "addr", "flush", "dev", "eth0", "to", VIP)  # the worker may have had the time to remove it
 
 
 def test_process_names_in_the_configuration_have_priority(
