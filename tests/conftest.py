@@ -17,6 +17,7 @@ import pytest
 from tests import profiles
 from tests.logs import new_tracebacks, watched_logs
 from tests.passed import LeaveOutPassed, NotePassed
+from tests.uml.runner import URGENT
 
 if TYPE_CHECKING:
     from tests.topology.helpers.lab import Lab
@@ -188,8 +189,14 @@ def lab(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Lab]:
 def high_priority() -> Iterator[None]:
     """Protects guest kernels against stalls: the programs that the test starts get the CPU before those of others.
 
-    A guest computes for seconds, so real-time priority would stall all others.
+    A guest computes for seconds, so real-time priority would stall all others. In a guest, the test asks the host.
     """
+    if load_file := os.environ.get("UML_LOAD"):
+        request = Path(load_file).with_name(URGENT)
+        request.touch()
+        yield
+        request.unlink()
+        return
     before = os.nice(0)
     with suppress(PermissionError):
         os.setpriority(os.PRIO_PROCESS, 0, -10)
