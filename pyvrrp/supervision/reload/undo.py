@@ -32,13 +32,14 @@ class Undo:
     def to_json(self) -> dict[str, JSON]:
         from pyvrrp.record.object_json import to_graph
 
-        config = self.files.config
+        config, blocks = self.files.config, to_graph((self.files.block_pools, self.files.blocks))
         if not self.ended:
-            return {"previous": to_graph(config)}
+            return {"previous": to_graph(config), "previous_blocks": blocks}
         from pyvrrp.supervision.reload.server_overrides import follow, write_value
 
         return {
             "previous": to_graph(follow(self.ended, config, config).config),  # 0.16.0 reads only this key
+            "previous_blocks": blocks,
             "previous_files": to_graph(config),
             "ended_changes": write_value(self.ended),
         }
@@ -50,11 +51,15 @@ class Undo:
             return None
         from pyvrrp.record.object_json import from_graph
 
+        files = Loaded(from_graph(graph))
+        if "previous_blocks" in handed:  # 0.16.0 does not send it
+            block_pools, blocks = from_graph(handed["previous_blocks"])
+            files = replace(files, block_pools=block_pools, blocks=blocks)
         if (ended := handed.get("ended_changes")) is None:
-            return cls(Loaded(from_graph(graph)))
+            return cls(files)
         from pyvrrp.supervision.reload.server_overrides import read_value
 
-        return cls(Loaded(from_graph(graph)), read_value(ended))
+        return cls(files, read_value(ended))
 
 
 def has_same_content(first: Loaded, second: Loaded) -> bool:

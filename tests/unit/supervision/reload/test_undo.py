@@ -51,6 +51,20 @@ async def test_it_keeps_later_commands(director: SlowWorkers, save: bool, restar
     assert director.serving() == {A: 7, C: 6, D: 5}
 
 
+@RESTARTS
+async def test_it_knows_the_blocks_of_the_earlier_file(director: SlowWorkers, restarts: int) -> None:
+    """A server that a saved line removes gets the weight of its block when it returns."""
+    await director.server("remove", A, save=True)
+    director.edit(pool(FIRST, lines="lb_algo wlc"))
+    await director.ask("reload")
+    for _ in range(restarts):
+        director.restart()
+    await director.ask("reload", previous=True)
+    await director.server("add", A)
+    assert director.serving() == FIRST
+    assert "virtual_server" in director.from_files.blocks
+
+
 @pytest.mark.parametrize("save", [False, True])
 async def test_a_reload_without_an_edit_does_not_replace_it(director: SlowWorkers, save: bool) -> None:
     director.start(pool(FIRST, check=CHECK) + "include pyvrrp-servers.conf\n")
