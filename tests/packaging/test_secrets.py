@@ -39,6 +39,8 @@ vrrp_instance web {{
 READS_FILES = r"(pyvrrpd?|keepalived|journalctl) |(\(umask|unshare|cat|cp|diff|grep|kill|sed) .*(keepalived|pyvrrp)"
 LEFT_OUT = r"--show-secrets|\[[A-Z]|\bssh\b|<<|--remove|--yes|--release|systemctl"
 """The option that prints secrets, a synopsis, what needs another machine or more lines, and what ends the daemon."""
+KEY = "(?!0{64})[0-9a-f]{64}"
+"""A timeline draws the outage of a pool with zeros."""
 WATCH = "while :; do cat /proc/[0-9]*/cmdline 2>/dev/null; sleep 0.2; done"
 
 
@@ -98,7 +100,7 @@ def test_no_printed_command_reveals_a_secret(package: Path, tmp_path: Path) -> N
         outputs["ps"] = director("tr '\\0' '\\n' </run/command-lines | sort -u")
 
     assert leaks(outputs) == {}
-    assert [command for command, output in outputs.items() if re.search("[0-9a-f]{64}", output)] == [], "a new key"
+    assert [command for command, output in outputs.items() if re.search(KEY, output)] == [], "a new key"
     assert "pyvrrpd" in outputs["ps"]
     assert "Entering MASTER STATE" in outputs["journal"]
     assert any("auth_pass ***" in output for output in outputs.values()), "the commands have read the file"
