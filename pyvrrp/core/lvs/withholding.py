@@ -45,6 +45,8 @@ from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 WITNESSES: Final = 3
 """The number of other servers that are asked whether this director reaches them."""
+CANDIDATES: Final = 100
+"""Among how many servers they are sought. A larger pool needs none, because one of its checks ends soon."""
 LOSS_MEMORY: Final[Micros] = 3 * SECOND
 """How long a server counts as overloaded after it has lost a SYN."""
 FIRST_PAUSE: Final[Micros] = MINUTE
@@ -345,7 +347,7 @@ class Withholding:
     # Probes
 
     def _ask_witnesses(self, changes: Changes) -> None:
-        trusted = (self.pool.servers[endpoint] for endpoint in self.trusted)
+        trusted = (self.pool.servers[endpoint] for endpoint in islice(self.trusted, CANDIDATES))
         for server in islice(filter(self._may_be_probed, trusted), WITNESSES):
             if (options := probe_options(server)) is not None:
                 changes.actions.append(ProbeOnce(self.pool.key, server.endpoint, options))

@@ -21,6 +21,7 @@ from pyvrrp.core.lvs.messages import (
     StopRequested,
     TimePassed,
 )
+from pyvrrp.core.lvs.withholding import CANDIDATES, Withholding
 from pyvrrp.core.notes import Log
 from pyvrrp.model.checkers import ConnectOptions, TcpCheck
 from pyvrrp.model.config import Config
@@ -432,6 +433,20 @@ def test_servers_with_rare_checks_do_not_take_the_places_of_witnesses() -> None:
     site.ports[failing] = silent
     assert site.run(15, lambda: site.weights == [1, 1, 1, 0, 1]) < 15
     assert site.probed(witness) != []
+
+
+def test_the_search_for_witnesses_does_not_visit_a_large_pool(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The check of another server confirms the silence instead."""
+    failing, *rare = (Endpoint(RS1.address + number, 22) for number in range(4 * CANDIDATES))
+    site = running(pool(server(failing, port=22), *(server(place, port=22, loop=7) for place in rare)))
+    visited: set[Endpoint] = set()
+    may_be_probed = Withholding._may_be_probed
+    monkeypatch.setattr(
+        Withholding, "_may_be_probed", lambda self, state: visited.add(state.endpoint) or may_be_probed(self, state)
+    )
+    site.ports[failing] = silent
+    assert site.run(15, lambda: site.logged("gets no new clients")) < 15
+    assert len(visited) <= CANDIDATES + 1
 
 
 @FAILURES
