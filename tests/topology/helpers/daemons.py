@@ -24,7 +24,7 @@ from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.status import Status
 from tests.logs import watch
 from tests.topology.helpers.net import Host
-from tests.waiting import until
+from tests.waiting import WITHIN, stretched, until
 
 OURS = "pyvrrpd"
 KEEPALIVED = "keepalived"
@@ -119,7 +119,7 @@ class Daemon:
 
     def count_connected(self) -> int:
         """The number of other directors that are connected, and have sent their names and instances."""
-        others = read_status(self.socket, 60).other_directors or ()
+        others = read_status(self.socket, stretched(60)).other_directors or ()
         return sum(1 for other in others if other.is_there and other.name and other.instances)
 
     def protect_workers(self) -> None:
@@ -173,7 +173,7 @@ class Daemon:
 
         def is_shown() -> bool:
             try:
-                answers.append(read_status(self.socket, 20))
+                answers.append(read_status(self.socket, stretched(WITHIN)))
             except NoDaemonError:
                 assert self.process.poll() is None, self.log()
             return bool(answers)
