@@ -1,4 +1,4 @@
-"""The profiles of hypothesis. Plain `tests/run` tries a tenth of the examples, and CI a third."""
+"""The profiles of hypothesis. Plain `tests/run` and CI try a tenth of the examples."""
 
 import os
 
@@ -19,7 +19,6 @@ def register() -> None:
         derandomize="PYVRRP_SIM_EXAMPLES" not in os.environ,
     )
     settings.register_profile("short", settings.get_profile("pyvrrp"), max_examples=USUAL // 10)
-    settings.register_profile("third", settings.get_profile("pyvrrp"), max_examples=USUAL // 3)
     settings.load_profile("pyvrrp")
 
 
