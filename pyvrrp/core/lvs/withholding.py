@@ -47,6 +47,8 @@ WITNESSES: Final = 3
 """The number of other servers that are asked whether this director reaches them."""
 CANDIDATES: Final = 100
 """Among how many servers they are sought. A larger pool needs none, because one of its checks ends soon."""
+WITNESS_INTERVAL: Final[Micros] = 30 * SECOND
+"""Without `redispatch`, a server is asked only once in this time. Otherwise its firewall could ban this director."""
 LOSS_MEMORY: Final[Micros] = 3 * SECOND
 """How long a server counts as overloaded after it has lost a SYN."""
 FIRST_PAUSE: Final[Micros] = MINUTE
@@ -103,6 +105,8 @@ class History:
     is_logged: bool = False
     """The log has said so the last time."""
     doubt_ended: Micros = 0
+    next_question: Micros = 0
+    """When it may be asked as a witness again."""
     pause: Pause | None = None
     """The last pause of its probes."""
     bans: int = 0
@@ -341,16 +345,26 @@ class Withholding:
             changes.actions.append(ReportWithheld(self.pool.key))
         # Servers that have just answered say nothing about those that will answer in a moment: wait for their probes.
         if not self.has_majority and not had_majority and any(endpoint in self.unconfirmed for endpoint in touched):
-            self._ask_witnesses(changes)
+            self._ask_witnesses(at, changes)
         return changes
 
     # Probes
 
-    def _ask_witnesses(self, changes: Changes) -> None:
-        trusted = (self.pool.servers[endpoint] for endpoint in islice(self.trusted, CANDIDATES))
-        for server in islice(filter(self._may_be_probed, trusted), WITNESSES):
-            if (options := probe_options(server)) is not None:
-                changes.actions.append(ProbeOnce(self.pool.key, server.endpoint, options))
+    def _ask_witnesses(self, at: Micros, changes: Changes) -> None:
+        if self._is_overloaded(at):  # their answers would not count
+            return
+        witnesses = (endpoint for endpoint in islice(self.trusted, CANDIDATES) if self._may_be_asked(endpoint, at))
+        for endpoint in islice(witnesses, WITNESSES):
+            if (options := probe_options(self.pool.servers[endpoint])) is not None:
+                changes.actions.append(ProbeOnce(self.pool.key, endpoint, options))
+                if not self.pool.config.redispatch:
+                    self._history(endpoint).next_question = at + WITNESS_INTERVAL
+
+    def _may_be_asked(self, endpoint: Endpoint, at: Micros) -> bool:
+        history = self.histories.get(endpoint)
+        if endpoint in self.paused or (history is not None and at < history.next_question):
+            return False
+        return self._may_be_probed(self.pool.servers[endpoint])
 
     def _adjust_probes(self, endpoint: Endpoint, at: Micros, changes: Changes, *, again: bool = False) -> None:
         """Start or stop the probes of a server. `again`: tell running ones that its doubt has begun or ended."""

@@ -435,6 +435,23 @@ def test_servers_with_rare_checks_do_not_take_the_places_of_witnesses() -> None:
     assert site.probed(witness) != []
 
 
+@pytest.mark.parametrize("offset", range(6))
+@pytest.mark.parametrize(
+    ("loops", "failing"),
+    [([6] * 10, range(5, 10)), ([7, 7, 7, 6, 6], range(4))],
+    ids=["each of five servers needs witnesses", "the pool seems overloaded"],
+)
+def test_a_witness_is_not_asked_until_it_bans_the_director(loops: list[int], failing: range, offset: int) -> None:
+    places = [Endpoint(RS1.address + number, 22) for number in range(len(loops))]
+    site = ProbedSite(pool(*(server(at, port=22, loop=loop, retry=3) for at, loop in zip(places, loops, strict=True))))
+    site.ports.update({place: Ban(hits=8, seconds=30) for place in places})
+    site.run(60 + offset)
+    site.ports.update({places[number]: silent for number in failing})
+    healthy = [number for number in range(len(loops)) if number not in failing]
+    assert all(weights[number] for weights in site.weights_during(40) for number in healthy)
+    assert max(len(site.probed(places[number])) for number in healthy) <= 1
+
+
 def test_the_search_for_witnesses_does_not_visit_a_large_pool(monkeypatch: pytest.MonkeyPatch) -> None:
     """The check of another server confirms the silence instead."""
     failing, *rare = (Endpoint(RS1.address + number, 22) for number in range(4 * CANDIDATES))
