@@ -13,7 +13,7 @@ import pytest
 
 from tests.kernel.helpers.growing_site import NOT_SERVING, SERVERS, VIP, VIP6, WORKSTATION, GrowingSite, steps
 
-pytestmark = [pytest.mark.uml, pytest.mark.root]
+pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 
 
 @pytest.fixture
@@ -63,7 +63,6 @@ def test_the_routes_let_nat_and_dr_work_together(tmp_path: Path) -> None:
         assert [visit for visit in site.stop_clients() if visit.error] == []
 
 
-@pytest.mark.release
 def test_the_change_to_dr_interrupts_no_client(site: GrowingSite) -> None:
     assert site.follow("Keep the pools in one file").count("nothing changes") == 4, "the script writes what init does"
     site.start_clients(VIP)
@@ -80,7 +79,6 @@ def test_the_change_to_dr_interrupts_no_client(site: GrowingSite) -> None:
     assert site.ask(f"https://{VIP}/") == set(SERVERS)
 
 
-@pytest.mark.release
 def test_a_second_service_and_its_checks(site: GrowingSite) -> None:
     site.start_clients(VIP)
     for section in ("Keep the pools in one file", "A second service", "A check for gRPC"):
@@ -100,7 +98,6 @@ def test_a_second_service_and_its_checks(site: GrowingSite) -> None:
     assert [visit for visit in site.stop_clients() if visit.error] == []
 
 
-@pytest.mark.release
 def test_ipv6_and_its_change_to_dr_interrupt_no_client(site: GrowingSite) -> None:
     site.follow("Keep the pools in one file")
     site.start_clients(VIP)

@@ -89,7 +89,7 @@ def has_fallback(bed: TrafficBed) -> bool:
 @pytest.mark.parametrize(
     "scheduler",
     [
-        pytest.param(name, marks=() if name in ("wlc", "lblc", "fo") else pytest.mark.release)
+        pytest.param(name, marks=() if name == "wlc" else pytest.mark.release)
         for name in SCHEDULERS
         if name not in ("sh", "mh", "dh", "twos")
     ],
@@ -125,6 +125,7 @@ def test_only_the_clients_of_the_drained_server_move(bed: TrafficBed, scheduler:
     assert not has_fallback(bed)
 
 
+@pytest.mark.release
 def test_sh_with_weights_moves_other_clients_too(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
     bed.reload(conf("sh", weight=5))
     before = answers(bed)

@@ -126,6 +126,7 @@ def test_another_ipvs_namespace_and_the_synchronisation_daemons(host: Host, tmp_
             assert daemon.stop() == 0
 
 
+@pytest.mark.release
 def test_keepalived_stops_without_ipvs(host: Host, tmp_path: Path) -> None:
     """For comparison: keepalived needs IPVS."""
     with Daemon(KEEPALIVED, host, tmp_path, CONF) as daemon:

@@ -54,10 +54,9 @@ def assert_clients_go_to(bed: InitBed, *names: str) -> None:
     bed.until(lambda: bed.in_use() >= set(names) and set(bed.asked(4)) == set(names), what=f"clients go to {names}")
 
 
+@pytest.mark.release
 @pytest.mark.parametrize(
-    ("recipe", "usual"),
-    [(SHARED, ("rs1", "rs2")), pytest.param(ONE_AT_A_TIME, ("rs1",), marks=pytest.mark.release)],
-    ids=["sorry server", "fo"],
+    ("recipe", "usual"), [(SHARED, ("rs1", "rs2")), (ONE_AT_A_TIME, ("rs1",))], ids=["sorry server", "fo"]
 )
 def test_a_standby_is_checked_and_used_last(bed: InitBed, recipe: str, usual: tuple[str, ...]) -> None:
     start(bed, with_recipe(bed, recipe))
@@ -137,6 +136,7 @@ def test_a_pair_continues_a_slow_start_and_reports_no_difference(
         assert Counter(bed.asked(sum(its_weights))) == dict(zip(NAMES, its_weights, strict=True))
 
 
+@pytest.mark.release
 def test_show_and_doctor_tell_that_uthreshold_refuses_clients(bed: InitBed) -> None:
     start(bed, re.sub(r"(real_server .*\{)", r"\1\nuthreshold 2\nlthreshold 1", bed.files["d1"]))
     assert sorted(bed.asked(3)) == list(NAMES)

@@ -135,6 +135,7 @@ def test_forwarding_for_nat(lab: Lab, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)
+@pytest.mark.release
 def test_the_internet_connection_of_a_new_router(lab: Lab, tmp_path: Path) -> None:
     host = lab.hosts["d1"]
     host.set_sysctls("net.ipv4.ip_forward=0")
@@ -187,6 +188,7 @@ def test_an_interface_that_is_down(lab: Lab, tmp_path: Path) -> None:
     lab.until(lambda: not of(doctor(host, path, "--listen", "0"), "interface-down", "interface-link"), what="up")
 
 
+@pytest.mark.release
 def test_an_interface_with_another_name(lab: Lab, tmp_path: Path) -> None:
     path = conf(tmp_path, instance(device="ens3"))
     found = of(doctor(lab.hosts["d1"], path, "--listen", "0"), "interface-missing")
@@ -196,6 +198,7 @@ def test_an_interface_with_another_name(lab: Lab, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)
+@pytest.mark.release
 def test_rp_filter_with_two_interfaces_in_one_network(lab: Lab, tmp_path: Path) -> None:
     """The kernel drops packets on the second interface, and both directors become master."""
     host = lab.hosts["d2"]
@@ -273,6 +276,7 @@ def test_another_cluster_with_the_same_id(lab: Lab, tmp_path: Path) -> None:
     assert typo["command"].startswith("${EDITOR:-vi} +")
 
 
+@pytest.mark.release
 def test_directors_with_different_addresses(lab: Lab, tmp_path: Path) -> None:
     more = instance(vips=("192.0.2.100/24", "192.0.2.101/24"))
     lab.start("d1", OURS, more)
@@ -336,6 +340,7 @@ def test_a_tracked_script_that_fails(lab: Lab) -> None:
     assert found["command"].endswith("pyvrrp show web")
 
 
+@pytest.mark.release
 def test_a_director_that_has_given_up(lab: Lab) -> None:
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
@@ -386,6 +391,7 @@ def test_directors_with_different_key_files(lab: Lab, tmp_path: Path) -> None:
     assert found["command"] == f"sha256sum {tmp_path}/d2.key"
 
 
+@pytest.mark.release
 def test_directors_with_different_groups(lab: Lab, tmp_path: Path) -> None:
     lab.start("d1", OURS, "global_defs {\n    vrrp_mcast_group4 224.0.0.19\n}\n", instance(priority=150))
     lab.until_master("d1")
