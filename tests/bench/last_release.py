@@ -52,7 +52,7 @@ SETTLE_SECONDS = {"small": 3, "large": 16}
 
 
 @dataclass(frozen=True)
-class Director:
+class RunningRelease:
     daemon: Daemon
     environment: dict[str, str]
     """It selects the release."""
@@ -79,20 +79,22 @@ class Director:
 
 
 @contextmanager
-def running(size: Size, package: Path) -> Iterator[Director]:
+def running(size: Size, package: Path) -> Iterator[RunningRelease]:
     text = size.text() + instance(device="lan", interval=1, vips=("10.1.0.2/24",))
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         machine = stack.enter_context(closing(AnsweringHost()))
         machine.host.run_ip("link add lan type bridge", "link set lan up", "address add 10.1.0.1/24 dev lan")
         with patch.dict(os.environ, PYTHONPATH=str(package), STATE_DIRECTORY=str(directory / "state")):
-            director = Director(stack.enter_context(Daemon(OURS, machine.host, directory, text)), dict(os.environ))
+            director = RunningRelease(
+                stack.enter_context(Daemon(OURS, machine.host, directory, text)), dict(os.environ)
+            )
         until(lambda: machine.held(size.virtual_servers - 1) == size.real_servers)
         until(lambda: "MASTER" in director.daemon.states().values())
         yield director
 
 
-def compare(site: str, tries: int, old: Director, new: Director) -> None:
+def compare(site: str, tries: int, old: RunningRelease, new: RunningRelease) -> None:
     time.sleep(SETTLE_SECONDS[site])
     before, after = resident(old.daemon.host), resident(new.daemon.host)
     print(f"{site} | memory | {before:.1f} MiB | {after:.1f} MiB | {after / before:.2f}", flush=True)

@@ -167,7 +167,8 @@ def test_ci_fails_instead_of_using_the_slow_kernel(results, tmp_path) -> None:
     for name in ("run", "suites.py", "setup.sh", "__init__.py"):
         shutil.copy(ROOT / "tests" / name, tmp_path / "tests")
     with (tmp_path / "tests/setup.sh").open("a") as setup:
-        setup.write("has() { true; }\nset_up_python() { true; }\nuse_own_apt() { false; }\n")
+        setup.write("has() { true; }\nset_up_python() { true; }\ninstall_packaged_typer() { true; }\n")
+        setup.write("use_own_apt() { false; }\n")
     (tmp_path / ".venv/bin/python").symlink_to(sys.executable)
     environment = {"PATH": os.environ["PATH"], "PYVRRP_STRICT": "1", "PYVRRP_RESULTS": str(results)}
 
