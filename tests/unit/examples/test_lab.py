@@ -16,6 +16,7 @@ from rich.console import Console
 
 from pyvrrp.config import load
 from pyvrrp.kernel.config_files import expand_pattern
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.compare.compare import compare_all
 from pyvrrp.tools.diagnosis.case import Case
 
@@ -136,6 +137,18 @@ for each in scenario.Scenario, remote.RemoteScenario, ecmp_scenario.EcmpScenario
 """
     environment = {**os.environ, "PYTHONPATH": f"{LAB}:{LAB.parents[1]}"}
     subprocess.run([sys.executable, "-c", program], env=environment, check=True)
+
+
+@pytest.mark.parametrize("folder", ["examples/lvs-nat", "vagrant"])
+@pytest.mark.parametrize("director", ["director1", "director2"])
+def test_the_acts_expect_the_checks_of_the_files(lab_modules, folder, director):
+    import scenario
+
+    source = expand_pattern(str(LAB.parents[1] / folder / director / "keepalived.conf"), "host")
+    (pool,) = load(source).config.virtual_servers
+    checks = [check for server in pool.real_servers for check in server.checkers]
+    found = {(check.timing.retry, check.connect.connect_timeout) for check in checks}
+    assert found == {(scenario.RETRIES, scenario.CHECK_TIMEOUT * SECOND)}
 
 
 @pytest.mark.slow
