@@ -23,7 +23,7 @@ class IpvsHost:
     """A network namespace and its IPVS table, as read by pyvrrp and by ipvsadm."""
 
     def __init__(self) -> None:
-        self.host = Host("director", f"ipvs-{os.getpid()}")
+        self.host = Host("director", f"ipvs-{os.getpid()}-{id(self)}")
         with inside(self.host.namespace):
             self.ipvs = LinuxIpvs()
             self.ipvs.ready()
