@@ -511,6 +511,17 @@ def test_a_pause_ends_and_lasts_over_a_restart() -> None:
     assert site.shown(RS1).probes_paused_until is None
 
 
+def test_a_server_whose_probes_pause_is_no_witness() -> None:
+    paused, failing, *_ = places = [Endpoint(RS1.address + number, 80) for number in range(4)]
+    site = running(pool(*map(server, places), redispatch=True))
+    site.ports[paused] = TokenBucket(2, 2)
+    site.run(10, lambda: site.logged("no probes"))
+    site.probes.clear()
+    site.ports[failing] = silent
+    assert site.run(5, lambda: site.weights == [1, 0, 1, 1]) < 5
+    assert site.probed(paused) == []
+
+
 @pytest.mark.parametrize("offset", [0.0, 0.5, 1.0, 1.5])
 def test_a_short_outage_causes_no_pause(offset: float) -> None:
     site = running(pool(redispatch=True))
