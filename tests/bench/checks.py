@@ -35,6 +35,7 @@ from typing import Final
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.messages import Started
 from pyvrrp.workers.checkers.status import pieces
+from tests.bench.results import need_ipvs
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
 from tests.topology.helpers.net import Host
 from tests.unit.config.helpers.files import loaded
@@ -328,7 +329,8 @@ def main() -> None:
         serve(options.serve.split(","))
     elif options.scale:
         scale(options.virtuals, options.loop)
-    elif Path("/proc/net/ip_vs").exists() or os.environ.get("UML"):
+    else:
+        need_ipvs(seconds=900)
         compare(
             [options.kind] if options.kind else list(CHECKS),
             options.targets,
@@ -336,9 +338,6 @@ def main() -> None:
             options.seconds,
             options.runs,
         )
-    else:
-        again = [sys.executable, "-m", "tests.bench.checks", *sys.argv[1:]]
-        sys.exit(subprocess.run(["tests/uml/run", "--timeout", "900", "--", *again], cwd=ROOT, check=False).returncode)
 
 
 if __name__ == "__main__":

@@ -19,12 +19,9 @@ from contextlib import ExitStack, closing
 from ipaddress import IPv4Address
 from pathlib import Path
 
-import pytest
-
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time, resident
 from tests.releases import LAST_VERSION
-from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.drains import Pair
 from tests.topology.helpers.lab import VIP, Lab, instance
@@ -71,8 +68,6 @@ def connect_clients(stack: ExitStack, client: Host, server: socket.socket, numbe
 
 def measure_case(program: str, number: int, port: int) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as directory, closing(Lab(Path(directory))) as lab, ExitStack() as stack:
-        if program == LAST_VERSION:
-            add_release(LAST_VERSION, lab.directory, stack.enter_context(pytest.MonkeyPatch.context()))
         client, pair, servers = lab.net.add_host("client"), Pair(lab, stack), {}
         lab.net.plug(client, "eth0", "br0")
         client.run_ip("link set eth0 up", "address add 192.0.2.50/24 dev eth0", "route add local 10.0.0.0/8 dev lo")

@@ -32,7 +32,7 @@ from threading import Barrier
 from typing import NamedTuple
 
 from pyvrrp import __version__, api
-from tests.bench.results import ROOT
+from tests.bench.results import ROOT, need_ipvs
 from tests.faults.sites import OUR_KEYWORDS
 from tests.kernel.helpers.full_tables import track_connections
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, Daemon
@@ -352,9 +352,7 @@ def main() -> None:
         parser.error(f"unknown rows: {', '.join(sorted(unknown))}")
     if options.write and options.rows:
         parser.error("the table has all rows")
-    if not Path("/proc/net/ip_vs").exists():
-        kernel = [ROOT / "tests/uml/run", "--timeout", "3600", "--mem", "3G", "--"]
-        sys.exit(subprocess.call([*kernel, sys.executable, "-m", __spec__.name, *sys.argv[1:]], cwd=ROOT))
+    need_ipvs(seconds=3600, memory="3G")
     if os.geteuid() != 0:
         sys.exit("needs root, for network namespaces")
     lines = [f"pyvrrp {__version__} on Linux {os.uname().release}, means and ranges of {options.runs} runs.", "", *HEAD]

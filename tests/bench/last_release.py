@@ -26,7 +26,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from tests.bench.lvs import METRICS, REAL, AnsweringHost, Size, scrape, until
-from tests.bench.results import ROOT
+from tests.bench.results import ROOT, need_ipvs
 from tests.bench.usage import resident
 from tests.releases import LAST_RELEASE, LAST_VERSION, unpack
 from tests.topology.helpers.daemons import BIN, OURS, Daemon
@@ -121,9 +121,7 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := set(options.sites) - SITES.keys():
         parser.error(f"unknown sites: {', '.join(sorted(unknown))}")
-    if not Path("/proc/net/ip_vs").exists():
-        kernel = [ROOT / "tests/uml/run", "--timeout", "3600", "--mem", "2G", "--"]
-        sys.exit(subprocess.call([*kernel, sys.executable, "-m", __spec__.name, *sys.argv[1:]], cwd=ROOT))
+    need_ipvs(seconds=3600, memory="2G")
     if os.geteuid() != 0:
         sys.exit("needs root, for network namespaces")
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)

@@ -206,4 +206,4 @@ def measure(program: str, names: Collection[str]) -> Mapping[str, float]:
 
 
 if __name__ == "__main__":
-    main(__doc__, ROWS, measure)
+    main(__doc__, ROWS, measure, accepts_releases=True)

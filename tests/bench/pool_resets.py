@@ -9,8 +9,6 @@ prints how long the first tickles take, and whether they delay an advertisement.
 from __future__ import annotations
 
 import argparse
-import subprocess
-import sys
 import time
 from contextlib import closing
 from itertools import pairwise
@@ -19,7 +17,7 @@ from tempfile import TemporaryDirectory
 
 from tests.bench.clients import FIRST_CLIENT, Clients
 from tests.bench.resets import cpu_share, listen_for_advertisements, read_arrival_times
-from tests.bench.results import ROOT
+from tests.bench.results import need_ipvs
 from tests.kernel.helpers.lasting_bed import ADVERT_SECONDS, LastingBed
 from tests.kernel.helpers.traffic_bed import CLIENT, PORT, VIP
 from tests.topology.helpers.waiting_clients import KEYWORD, LINK
@@ -68,9 +66,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("connections", nargs="?", type=int, default=60_000)
     count = parser.parse_args().connections
-    if not Path("/proc/net/ip_vs").exists():
-        kernel = [ROOT / "tests/uml/run", "--timeout", "1200", "--"]
-        sys.exit(subprocess.call([*kernel, sys.executable, "-m", "tests.bench.pool_resets", str(count)], cwd=ROOT))
+    need_ipvs(seconds=1200)
     with TemporaryDirectory() as directory, closing(LastingBed(Path(directory), "DR")) as bed:
         measure(bed, count)
 

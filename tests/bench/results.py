@@ -19,10 +19,16 @@ import os
 import statistics
 import subprocess
 import sys
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+import tempfile
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
 from dataclasses import dataclass
 from pathlib import Path
 
+import pytest
+
+from tests.releases import LAST_VERSION
+from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import KEEPALIVED, OURS
 
 PROGRAMS = (KEEPALIVED, OURS)
@@ -122,6 +128,25 @@ def compile_modules() -> None:
     compileall.compile_dir(ROOT / "pyvrrp", quiet=1)
 
 
+def need_ipvs(*, seconds: int, memory: str = "1G") -> None:
+    """If this kernel has no IPVS, run the whole command again in a user-mode-linux kernel, and exit with its status."""
+    if Path("/proc/net/ip_vs").exists():
+        return
+    if os.environ.get("UML"):
+        sys.exit("the kernel of the guest has no IPVS")
+    guest = [ROOT / "tests/uml/run", "--mem", memory, "--timeout", str(seconds), "--"]
+    sys.exit(subprocess.call([*guest, sys.executable, *sys.orig_argv[1:]], cwd=ROOT))
+
+
+@contextmanager
+def last_release_installed() -> Iterator[None]:
+    """Let `LAST_VERSION` be the name of a program."""
+    with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as monkeypatch:
+        add_release(LAST_VERSION, Path(directory), monkeypatch)
+        compileall.compile_dir(directory, quiet=1)
+        yield
+
+
 def main(
     description: str | None,
     rows: Sequence[Row],
@@ -129,17 +154,23 @@ def main(
     *,
     ipvs: bool = False,
     programs: Sequence[str] = PROGRAMS,
+    accepts_releases: bool = False,
 ) -> None:
     """The command line of a module. With `ipvs`, it runs in user-mode-linux if this kernel has no IPVS.
 
-    For a feature that keepalived lacks, `programs` can name an earlier release in its place.
+    For a feature that keepalived lacks, `programs` can name the last release in its place. With `accepts_releases`,
+    the option `--last-release` does that.
     """
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
         "names", nargs="*", metavar="NAME", help=f"only these rows: {' '.join(row.name for row in rows)}"
     )
     parser.add_argument("--runs", type=int, default=RUNS, help=f"of each program; the medians count ({RUNS})")
-    parser.add_argument("--only", choices=programs, help="one program alone")
+    others = parser.add_mutually_exclusive_group()
+    others.add_argument("--only", choices=programs, help="one program alone")
+    if accepts_releases:
+        others.add_argument("--last-release", action="store_true", help=f"compare with pyvrrp {LAST_VERSION}")
+    parser.set_defaults(last_release=False)
     parser.add_argument("--json", action="store_true", help="a JSON object for each row, with the values of all runs")
     options = parser.parse_args()
     if unknown := set(options.names) - {row.name for row in rows}:
@@ -148,13 +179,16 @@ def main(
         sys.exit("needs root, for network namespaces")
     if not os.environ.get("UML"):
         compile_modules()
-    if ipvs and not Path("/proc/net/ip_vs").exists():
-        if os.environ.get("UML"):
-            sys.exit("the kernel of the guest has no IPVS")
-        guest = [str(ROOT / "tests/uml/run"), "--mem", "2G", "--timeout", str(options.runs * GUEST_SECONDS)]
-        sys.exit(subprocess.run([*guest, "--", sys.executable, *sys.orig_argv[1:]], cwd=ROOT, check=False).returncode)
+    if ipvs:
+        need_ipvs(seconds=options.runs * GUEST_SECONDS, memory="2G")
+    if options.only:
+        programs = [options.only]
+    elif options.last_release:
+        programs = [LAST_VERSION, OURS]
     wanted = [row for row in rows if not options.names or row.name in options.names]
-    for found in measured(wanted, measure, options.runs, [options.only] if options.only else programs):
+    with last_release_installed() if LAST_VERSION in programs else nullcontext():
+        results = measured(wanted, measure, options.runs, programs)
+    for found in results:
         if options.json:
             print(json.dumps(dataclasses.asdict(found)), flush=True)
         else:

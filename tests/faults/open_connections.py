@@ -16,13 +16,12 @@ import re
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from contextlib import ExitStack, closing
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from tests.faults.handover import ROOT
+from tests.bench.results import need_ipvs
 from tests.faults.sites import OUR_KEYWORDS
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, Daemon
 from tests.topology.helpers.net import Host, Net
@@ -217,9 +216,7 @@ def main() -> None:
     events = parser.parse_args().events or list(EVENTS)
     if unknown := set(events) - EVENTS.keys():
         parser.error(f"unknown event: {unknown.pop()}")
-    if not Path("/proc/net/ip_vs").exists():
-        kernel = [ROOT / "tests/uml/run", "--timeout", "1500", "--"]
-        sys.exit(subprocess.call([*kernel, sys.executable, "-m", "tests.faults.open_connections", *events], cwd=ROOT))
+    need_ipvs(seconds=1500)
     print(f"| the server | balancer | {' | '.join(name for name, _ in CLIENTS.values())} |")
     for event in events:
         with TemporaryDirectory() as directory, ExitStack() as stack:
