@@ -16,7 +16,7 @@ A server in doubt is *withheld*: it has weight 0 in IPVS, and nothing else chang
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import field, replace
 from itertools import islice
 from typing import Final, NamedTuple, Protocol
@@ -44,11 +44,9 @@ from pyvrrp.net import Address
 from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 WITNESSES: Final = 3
-"""The number of other servers that are asked whether this director reaches them."""
+"""With `redispatch`, the number of other servers that are asked whether this director reaches them."""
 CANDIDATES: Final = 100
-"""Among how many servers they are sought. A larger pool needs none, because one of its checks ends soon."""
-WITNESS_INTERVAL: Final[Micros] = 30 * SECOND
-"""Without `redispatch`, a server is asked only once in this time. Otherwise its firewall could ban this director."""
+"""Among how many servers a witness or a passed check is sought. In a larger pool, another check ends soon."""
 LOSS_MEMORY: Final[Micros] = 3 * SECOND
 """How long a server counts as overloaded after it has lost a SYN."""
 FIRST_PAUSE: Final[Micros] = MINUTE
@@ -105,8 +103,6 @@ class History:
     is_logged: bool = False
     """The log has said so the last time."""
     doubt_ended: Micros = 0
-    next_question: Micros = 0
-    """When it may be asked as a witness again."""
     pause: Pause | None = None
     """The last pause of its probes."""
     bans: int = 0
@@ -136,8 +132,8 @@ class Withholding:
     """The rule applies to this pool, and this director checks it."""
     trusted: dict[Endpoint, None] = field(default_factory=dict)
     doubts: dict[Endpoint, Doubt] = field(default_factory=dict)
-    unconfirmed: dict[Endpoint, None] = field(default_factory=dict)
-    """The silent servers in doubt for which no other server has answered yet."""
+    unconfirmed: dict[Endpoint, Micros] = field(default_factory=dict)
+    """The silent servers in doubt for which no other server has answered yet, and since when they are silent."""
     losing: dict[Endpoint, Micros] = field(default_factory=dict)
     """Until when these servers count as overloaded."""
     overloaded_until: Micros = 0
@@ -215,7 +211,7 @@ class Withholding:
                 self._notice_loss(endpoint, at + LOSS_MEMORY)
             if self._is_at_clients_port(schedule) and self._may_be_probed(self.pool.servers[endpoint]):
                 is_news = endpoint in self.probed and endpoint not in self.doubts
-                self._doubt(endpoint, event.port, event.error or "", at, changes)
+                self._doubt(endpoint, event.port, event.error or "", began, at, changes)
                 if is_news and event.port is PortState.SILENT and self._history(endpoint).doubt_ended < began:
                     self.doubts[endpoint] = replace(self.doubts[endpoint], is_only_of_check=True)
         elif (doubt := self.doubts.get(endpoint)) is not None:
@@ -227,7 +223,7 @@ class Withholding:
             touched += self._confirm(began, at)
         return self._set_weights(touched, at, changes)
 
-    def probed_ports(self, results: Iterable[ProbeResult], at: Micros) -> Changes:
+    def probed_ports(self, results: Sequence[ProbeResult], at: Micros) -> Changes:
         """Act on the results of one round together, so that no server is withheld if all have failed."""
         changes = Changes([], [])
         touched: list[Endpoint] = []
@@ -240,7 +236,7 @@ class Withholding:
             elif endpoint in self.probed:
                 touched.append(endpoint)
                 if result.state in (PortState.REFUSES, PortState.SILENT):
-                    self._doubt(endpoint, result.state, result.reason, at, changes)
+                    self._doubt(endpoint, result.state, result.reason, at, at, changes)
                     continue
                 doubt = self._end_doubt(endpoint, at)
                 if result.state is PortState.DROPS_SOME:
@@ -248,6 +244,9 @@ class Withholding:
                 elif result.state is PortState.ACCEPTS and doubt is not None and doubt.is_only_of_check:
                     self._pause(endpoint, FIRST_PAUSE, "it answers them, but not its check", at, changes)
                 self._adjust_probes(endpoint, at, changes)
+        # Earlier checks count only when the probes are silent too: this director may have been cut off until just now.
+        if self.unconfirmed and any(result.state is PortState.SILENT for result in results):
+            touched += self._confirm(self._last_passed_check(), at)
         return self._set_weights(touched, at, changes)
 
     def end_pauses(self, at: Micros) -> list[Action]:
@@ -279,14 +278,17 @@ class Withholding:
         server = replace(self.pool.servers[schedule.server].config, endpoint=schedule.server)
         return connects_like_clients(self.pool.config, server, schedule.aimed_checker)
 
-    def _doubt(self, endpoint: Endpoint, state: PortState, reason: str, at: Micros, changes: Changes) -> None:
+    def _doubt(
+        self, endpoint: Endpoint, state: PortState, reason: str, began: Micros, at: Micros, changes: Changes
+    ) -> None:
+        """An attempt to connect has failed. It has begun at `began`, or earlier."""
         is_silent = state is PortState.SILENT
         if endpoint in self.doubts:
             self.doubts[endpoint] = Doubt(self.doubts[endpoint].since, reason, is_silent)
         elif endpoint in self.trusted and endpoint not in self.paused:
             del self.trusted[endpoint]
             self.doubts[endpoint] = Doubt(at, reason, is_silent)
-            self.unconfirmed[endpoint] = None
+            self.unconfirmed[endpoint] = began
             self._adjust_probes(endpoint, at, changes, again=True)
         if not is_silent:
             self.unconfirmed.pop(endpoint, None)
@@ -312,11 +314,22 @@ class Withholding:
                 self.overloaded_until = at + SECOND // 2
         return at < self.overloaded_until
 
+    def _last_passed_check(self) -> Micros:
+        """When the last check began that has reached a server which is not in doubt; 0 if there is none."""
+        servers = (self.pool.servers[endpoint] for endpoint in islice(self.trusted, CANDIDATES))
+        starts = (
+            schedule.oldest_start() or 0
+            for server in servers
+            for schedule in server.checkers
+            if schedule.endpoint is not None and schedule.last_error is None
+        )
+        return max(starts, default=0)
+
     def _confirm(self, reached_at: Micros, at: Micros) -> list[Endpoint]:
         """This director has reached another server at `reached_at`. Returns the servers whose silence counts now."""
         if not self.unconfirmed or self.has_majority or self._is_overloaded(at):
             return []
-        confirmed = [endpoint for endpoint in self.unconfirmed if self.doubts[endpoint].since <= reached_at]
+        confirmed = [endpoint for endpoint, since in self.unconfirmed.items() if since <= reached_at]
         for endpoint in confirmed:
             del self.unconfirmed[endpoint]
         return confirmed
@@ -351,20 +364,12 @@ class Withholding:
     # Probes
 
     def _ask_witnesses(self, at: Micros, changes: Changes) -> None:
+        """Ask only servers that get probes anyway. The firewall of another one could ban this director for one SYN."""
         if self._is_overloaded(at):  # their answers would not count
             return
-        witnesses = (endpoint for endpoint in islice(self.trusted, CANDIDATES) if self._may_be_asked(endpoint, at))
+        witnesses = (endpoint for endpoint in islice(self.trusted, CANDIDATES) if endpoint in self.probed)
         for endpoint in islice(witnesses, WITNESSES):
-            if (options := probe_options(self.pool.servers[endpoint])) is not None:
-                changes.actions.append(ProbeOnce(self.pool.key, endpoint, options))
-                if not self.pool.config.redispatch:
-                    self._history(endpoint).next_question = at + WITNESS_INTERVAL
-
-    def _may_be_asked(self, endpoint: Endpoint, at: Micros) -> bool:
-        history = self.histories.get(endpoint)
-        if endpoint in self.paused or (history is not None and at < history.next_question):
-            return False
-        return self._may_be_probed(self.pool.servers[endpoint])
+            changes.actions.append(ProbeOnce(self.pool.key, endpoint, self.probed[endpoint].options))
 
     def _adjust_probes(self, endpoint: Endpoint, at: Micros, changes: Changes, *, again: bool = False) -> None:
         """Start or stop the probes of a server. `again`: tell running ones that its doubt has begun or ended."""

@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from pyvrrp.core.lvs.check_schedule import CheckSchedule
 from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
 from pyvrrp.core.lvs.messages import (
     AddressesChanged,
@@ -21,7 +22,7 @@ from pyvrrp.core.lvs.messages import (
     StopRequested,
     TimePassed,
 )
-from pyvrrp.core.lvs.withholding import CANDIDATES, Withholding
+from pyvrrp.core.lvs.withholding import CANDIDATES
 from pyvrrp.core.notes import Log
 from pyvrrp.model.checkers import ConnectOptions, TcpCheck
 from pyvrrp.model.config import Config
@@ -71,7 +72,7 @@ def test_the_first_failed_check_withholds_and_a_probe_restores(failure: Port) ->
     assert site.probes == [], "healthy servers cost nothing"
     site.ports[RS1] = failure
     site.run(5, lambda: site.shown(RS1).checkers[0].last_error)
-    assert site.run(1, lambda: site.weights == [0, 1, 1]) < 0.01
+    assert site.run(1, lambda: site.weights == [0, 1, 1]) < (0.01 if failure is refusing else 0.61)
     shown = site.shown(RS1)
     assert (shown.alive, shown.weight, shown.drained, shown.withheld_since) == (True, 1, False, site.at)
     assert shown.withheld_reason == ("connection refused" if failure is refusing else "no answer")
@@ -425,52 +426,68 @@ def test_a_server_with_rare_checks_gets_no_probe_without_the_keyword(failure: Po
     assert site.probed(rare) == [], "nor is it a witness"
 
 
-def test_servers_with_rare_checks_do_not_take_the_places_of_witnesses() -> None:
-    *rare, failing, witness = (Endpoint(RS1.address + number, 22) for number in range(5))
-    site = running(
-        pool(*(server(place, port=22, loop=7 if place in rare else 2) for place in (*rare, failing, witness)))
-    )
-    site.ports[failing] = silent
-    assert site.run(15, lambda: site.weights == [1, 1, 1, 0, 1]) < 15
-    assert site.probed(witness) != []
-
-
 @pytest.mark.parametrize("offset", range(6))
 @pytest.mark.parametrize(
-    ("loops", "failing"),
-    [([6] * 10, range(5, 10)), ([7, 7, 7, 6, 6], range(4))],
-    ids=["each of five servers needs witnesses", "the pool seems overloaded"],
+    ("port", "loops", "failing"),
+    [(22, [6] * 10, range(5, 10)), (22, [7, 7, 7, 6, 6], range(4)), (80, [7] * 6, range(1)), (443, [7, 7], range(1))],
+    ids=["half of the pool", "the pool seems overloaded", "one of six", "one of two"],
 )
-def test_a_witness_is_not_asked_until_it_bans_the_director(loops: list[int], failing: range, offset: int) -> None:
-    places = [Endpoint(RS1.address + number, 22) for number in range(len(loops))]
-    site = ProbedSite(pool(*(server(at, port=22, loop=loop, retry=3) for at, loop in zip(places, loops, strict=True))))
-    site.ports.update({place: Ban(hits=8, seconds=30) for place in places})
+def test_a_healthy_server_gets_no_probe_that_could_ban_the_director(
+    port: int, loops: list[int], failing: range, offset: int
+) -> None:
+    """The checks stay one connection below the limit. With 7 s, it is that of `ufw limit`."""
+    places = [Endpoint(RS1.address + number, port) for number in range(len(loops))]
+    servers = (server(at, port=port, loop=loop, retry=3) for at, loop in zip(places, loops, strict=True))
+    site = ProbedSite(pool(*servers))
+    site.ports.update({place: Ban(hits=6, seconds=30) for place in places})
     site.run(60 + offset)
     site.ports.update({places[number]: silent for number in failing})
     healthy = [number for number in range(len(loops)) if number not in failing]
-    assert all(weights[number] for weights in site.weights_during(40) for number in healthy)
-    assert max(len(site.probed(places[number])) for number in healthy) <= 1
+    assert all(weights[number] for weights in site.weights_during(100) for number in healthy)
+    assert not any(site.probed(places[number]) for number in healthy)
 
 
-def test_the_search_for_witnesses_does_not_visit_a_large_pool(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The check of another server confirms the silence instead."""
-    failing, *rare = (Endpoint(RS1.address + number, 22) for number in range(4 * CANDIDATES))
-    site = running(pool(server(failing, port=22), *(server(place, port=22, loop=7) for place in rare)))
+@pytest.mark.parametrize("offset", range(6))
+def test_a_check_that_passes_while_another_one_waits_confirms_the_silence(offset: int) -> None:
+    """The checks of the three servers are spread over the interval, and a silent one takes half of it."""
+    timing = replace(TIMING, delay_loop=6 * SECOND, retry=3, warmup=6 * SECOND)
+    connects = (ConnectOptions(target=place, connect_timeout=3 * SECOND) for place in (RS1, RS2, RS3))
+    servers = (RealServer(endpoint=to.target, checkers=(TcpCheck(timing=timing, connect=to),)) for to in connects)
+    site = running(pool(*servers))
+    site.run(offset)
+    site.ports[RS1] = silent
+    site.run(10, lambda: site.shown(RS1).checkers[0].last_error)
+    assert site.run(5, lambda: site.weights == [0, 1, 1]) < 0.61
+
+
+@pytest.mark.parametrize("offset", [fifth / 5 for fifth in range(10)])
+def test_a_cut_of_the_director_that_ends_before_the_check_does_withholds_nobody(offset: float) -> None:
+    site = running(pool())
+    site.run(offset)
+    site.ports.update(dict.fromkeys((RS1, RS2, RS3), silent))
+    site.run(1.2)
+    site.ports.clear()
+    site.run(10)
+    assert site.logged("no new clients") == []
+
+
+def test_the_search_for_a_passed_check_does_not_visit_a_large_pool(monkeypatch: pytest.MonkeyPatch) -> None:
+    failing, *others = (Endpoint(RS1.address + number, 80) for number in range(4 * CANDIDATES))
+    site = running(pool(server(failing), *(server(place, loop=60) for place in others)))
     visited: set[Endpoint] = set()
-    may_be_probed = Withholding._may_be_probed
-    monkeypatch.setattr(
-        Withholding, "_may_be_probed", lambda self, state: visited.add(state.endpoint) or may_be_probed(self, state)
-    )
+    monkeypatch.setattr(CheckSchedule, "oldest_start", lambda schedule: visited.add(schedule.server))
     site.ports[failing] = silent
-    assert site.run(15, lambda: site.logged("gets no new clients")) < 15
-    assert len(visited) <= CANDIDATES + 1
+    site.run(5)
+    assert len(visited) == CANDIDATES
 
 
 @FAILURES
 def test_a_web_server_with_rare_checks_is_withheld(failure: Port) -> None:
     site = running(pool(*(server(place, loop=60) for place in (RS1, RS2, RS3))))
     site.ports[RS1] = failure
-    assert site.run(70, lambda: site.weights == [0, 1, 1]) < 70
+    site.run(70, lambda: site.shown(RS1).checkers[0].last_error)
+    limit = 0.01 if failure is refusing else 60  # a silence waits for the check of another server
+    assert site.run(60, lambda: site.weights == [0, 1, 1]) < limit
 
 
 def test_a_reload_to_rare_checks_restores_the_weight() -> None:
