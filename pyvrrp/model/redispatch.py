@@ -23,6 +23,7 @@ PROBE_INTERVAL: Final[Micros] = SECOND // 5
 PROBES_PER_SECOND: Final = 500
 """The limit for the probes of all servers together."""
 _LONGEST_DELAY_LOOP: Final[Micros] = 6 * SECOND
+_SHORTEST_RARE_DELAY_LOOP: Final[Micros] = 10 * SECOND
 _FTP_PORT: Final = 21
 
 
@@ -69,9 +70,12 @@ def has_room_for_probes(checker: Checker, port: int) -> bool:
     """Whether a port with this check cannot have a limit so low that a few probes would get this director banned.
 
     `ufw limit` bans an address at its sixth connection in 30 s. Frequent checks and their retry would reach that limit
-    themselves, and so would a browser.
+    themselves, and so would a browser. If a web server has it all the same, its checks must leave room for the one
+    probe that follows a cut of this director. Otherwise all servers of the pool would ban it.
     """
-    return checker.timing.delay_loop <= _LONGEST_DELAY_LOOP or isinstance(checker, HttpCheck) or port in WEB_PORTS
+    delay_loop = checker.timing.delay_loop
+    is_web = isinstance(checker, HttpCheck) or port in WEB_PORTS
+    return delay_loop <= _LONGEST_DELAY_LOOP or (is_web and delay_loop >= _SHORTEST_RARE_DELAY_LOOP)
 
 
 def is_probed(virtual: VirtualServer) -> bool:

@@ -9,7 +9,7 @@ A server in doubt is *withheld*: it has weight 0 in IPVS, and nothing else chang
 - It is silent, and more than half of the servers are in doubt or have just lost a SYN. The whole pool is overloaded.
 - It drops some probes and answers others. It has a limit for each address, or is overloaded. Its probes pause, and
   until they resume only its checks decide.
-- It is no web server, its checks are rare, and the pool lacks `redispatch`. Its firewall may allow no probe.
+- The pool lacks `redispatch`, and the firewall of the server may allow no probe (`has_room_for_probes`).
 
 `model.redispatch` says to which pools all this applies.
 """
@@ -219,7 +219,7 @@ class Withholding:
             if began > doubt.since and self._is_at_clients_port(schedule):
                 self._end_doubt(endpoint, at)
                 self._adjust_probes(endpoint, at, changes, again=True)
-        elif event.error is None and schedule.endpoint is not None:
+        elif event.error is None and self.unconfirmed and self._is_at_clients_port(schedule):
             touched += self._confirm(began, at)
         return self._set_weights(touched, at, changes)
 
@@ -315,15 +315,18 @@ class Withholding:
         return at < self.overloaded_until
 
     def _last_passed_check(self) -> Micros:
-        """When the last check began that has reached a server which is not in doubt; 0 if there is none."""
-        servers = (self.pool.servers[endpoint] for endpoint in islice(self.trusted, CANDIDATES))
-        starts = (
-            schedule.oldest_start() or 0
-            for server in servers
-            for schedule in server.checkers
-            if schedule.endpoint is not None and schedule.last_error is None
-        )
-        return max(starts, default=0)
+        """When the last check began that has connected to a server which is not in doubt; 0 if there is none.
+
+        Only the clients' port counts. A `UDP_CHECK`, or a check of another address, can pass on a cut-off director.
+        """
+        latest = 0
+        for endpoint in islice(self.trusted, CANDIDATES):
+            for schedule in self.pool.servers[endpoint].checkers:
+                if schedule.last_error is not None or schedule.last_run is None or schedule.took is None:
+                    continue
+                if self._is_at_clients_port(schedule):
+                    latest = max(latest, schedule.last_run - schedule.took)
+        return latest
 
     def _confirm(self, reached_at: Micros, at: Micros) -> list[Endpoint]:
         """This director has reached another server at `reached_at`. Returns the servers whose silence counts now."""
@@ -365,6 +368,8 @@ class Withholding:
 
     def _ask_witnesses(self, at: Micros, changes: Changes) -> None:
         """Ask only servers that get probes anyway. The firewall of another one could ban this director for one SYN."""
+        if not self.pool.config.redispatch:
+            return
         if self._is_overloaded(at):  # their answers would not count
             return
         witnesses = (endpoint for endpoint in islice(self.trusted, CANDIDATES) if endpoint in self.probed)

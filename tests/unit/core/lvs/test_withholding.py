@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.core.lvs.check_schedule import CheckSchedule
 from pyvrrp.core.lvs.drain_orders import Drains, Pool, Protection
 from pyvrrp.core.lvs.messages import (
     AddressesChanged,
@@ -22,7 +21,7 @@ from pyvrrp.core.lvs.messages import (
     StopRequested,
     TimePassed,
 )
-from pyvrrp.core.lvs.withholding import CANDIDATES
+from pyvrrp.core.lvs.withholding import CANDIDATES, Withholding
 from pyvrrp.core.notes import Log
 from pyvrrp.model.checkers import ConnectOptions, TcpCheck
 from pyvrrp.model.config import Config
@@ -428,18 +427,22 @@ def test_a_server_with_rare_checks_gets_no_probe_without_the_keyword(failure: Po
 
 @pytest.mark.parametrize("offset", range(6))
 @pytest.mark.parametrize(
-    ("port", "loops", "failing"),
-    [(22, [6] * 10, range(5, 10)), (22, [7, 7, 7, 6, 6], range(4)), (80, [7] * 6, range(1)), (443, [7, 7], range(1))],
-    ids=["half of the pool", "the pool seems overloaded", "one of six", "one of two"],
+    ("port", "loops", "hits", "failing"),
+    [
+        pytest.param(22, [6] * 10, 6, range(5, 10), id="half of the pool"),
+        pytest.param(22, [7, 7, 7, 6, 6], 6, range(4), id="the pool seems overloaded"),
+        pytest.param(80, [10] * 6, 4, range(1), id="one of six"),
+        pytest.param(443, [10, 10], 4, range(1), id="one of two"),
+    ],
 )
 def test_a_healthy_server_gets_no_probe_that_could_ban_the_director(
-    port: int, loops: list[int], failing: range, offset: int
+    port: int, loops: list[int], hits: int, failing: range, offset: int
 ) -> None:
-    """The checks stay one connection below the limit. With 7 s, it is that of `ufw limit`."""
+    """The checks stay one connection below the limit."""
     places = [Endpoint(RS1.address + number, port) for number in range(len(loops))]
     servers = (server(at, port=port, loop=loop, retry=3) for at, loop in zip(places, loops, strict=True))
     site = ProbedSite(pool(*servers))
-    site.ports.update({place: Ban(hits=6, seconds=30) for place in places})
+    site.ports.update({place: Ban(hits, seconds=30) for place in places})
     site.run(60 + offset)
     site.ports.update({places[number]: silent for number in failing})
     healthy = [number for number in range(len(loops)) if number not in failing]
@@ -471,14 +474,42 @@ def test_a_cut_of_the_director_that_ends_before_the_check_does_withholds_nobody(
     assert site.logged("no new clients") == []
 
 
+@pytest.mark.parametrize("offset", range(7))
+@pytest.mark.parametrize("loop", [7, 8, 9, 10, 15])
+def test_a_cut_of_the_director_causes_no_ban_by_ufw_limit(loop: int, offset: int) -> None:
+    site = ProbedSite(pool(*(server(place, loop=loop, retry=3) for place in (RS1, RS2))))
+    bans = {place: Ban(hits=6, seconds=30) for place in (RS1, RS2)}
+    site.ports.update(bans)
+    site.run(60 + offset)
+    site.ports.update(dict.fromkeys(bans, silent))
+    site.run(6)
+    site.ports.update(bans)
+    site.run(100)
+    assert site.logged("Removing service") == []
+
+
+@BOTH_WAYS
+@pytest.mark.parametrize("offset", [0.0, 0.5, 1.0, 1.5])
+def test_a_check_of_another_port_does_not_confirm_a_silence(offset: float, redispatch: bool) -> None:
+    """It may take another way, such as a management network."""
+    places = [Endpoint(RS1.address + number, 80) for number in range(4)]
+    servers = (replace(server(at), checkers=(*server(at).checkers, *server(at, port=81).checkers)) for at in places)
+    site = running(pool(*servers, redispatch=redispatch))
+    site.run(offset)
+    site.ports.update(dict.fromkeys(places, silent))
+    site.run(12)
+    assert site.logged("no new clients") == []
+
+
 def test_the_search_for_a_passed_check_does_not_visit_a_large_pool(monkeypatch: pytest.MonkeyPatch) -> None:
     failing, *others = (Endpoint(RS1.address + number, 80) for number in range(4 * CANDIDATES))
     site = running(pool(server(failing), *(server(place, loop=60) for place in others)))
     visited: set[Endpoint] = set()
-    monkeypatch.setattr(CheckSchedule, "oldest_start", lambda schedule: visited.add(schedule.server))
     site.ports[failing] = silent
-    site.run(5)
-    assert len(visited) == CANDIDATES
+    site.run(5, lambda: site.shown(failing).checkers[0].last_error)
+    monkeypatch.setattr(Withholding, "_is_at_clients_port", lambda _, schedule: visited.add(schedule.server))
+    site.run(1)
+    assert len(visited - {failing}) == CANDIDATES
 
 
 @FAILURES
