@@ -70,8 +70,8 @@ def has_room_for_probes(checker: Checker, port: int) -> bool:
     """Whether a port with this check cannot have a limit so low that a few probes would get this director banned.
 
     `ufw limit` bans an address at its sixth connection in 30 s. Frequent checks and their retry would reach that limit
-    themselves, and so would a browser. If a web server has it all the same, its checks must leave room for the one
-    probe that follows a cut of this director. Otherwise all servers of the pool would ban it.
+    themselves, and so would a browser. A web server can still have that limit. After a network outage of this director,
+    each server can get one probe. So its checks must be rare enough that this probe is not the sixth connection.
     """
     delay_loop = checker.timing.delay_loop
     is_web = isinstance(checker, HttpCheck) or port in WEB_PORTS
