@@ -43,7 +43,7 @@ _THROTTLE: Final = Throttle(factor=10, minimum=1.0, maximum=15.0)
 _STATUS_TIMEOUT_SECONDS: Final = 120.0
 """Timeout for the daemon's status, in seconds. If a client leaves before, the next one gets it."""
 _SHORT_FRAME_BYTES: Final = 1 << 16
-"""A shorter status is read in about a millisecond, so other clients gain nothing from a thread."""
+"""A shorter status is read and formatted in milliseconds, so other clients gain nothing from a thread."""
 _REFRESH_MIN_SECONDS: Final = 2.0
 """Minimum refresh interval of the status page."""
 _FILES: Final = {"style.css": "text/css", "script.js": "text/javascript", "icon.svg": "image/svg+xml"}
@@ -80,7 +80,7 @@ class Document:
         headers = {"Vary": "Accept, Accept-Encoding", **_POLICY}
         if "gzip" in _accepted(request.headers.get("accept-encoding", "")):
             return Response(self._compressed, self._content_type, headers=headers | _COMPRESSED)
-        len(self._body)  # makes the text once, which must not happen in the event loop
+        len(self._body)  # makes the text once, which must not happen in the event loop if it is large
         return Response(self._body, self._content_type, headers=headers)
 
 
@@ -93,8 +93,11 @@ class View:
         events: Sequence[Event] = (),
         pause: float = _THROTTLE.minimum,
         timeline: Timeline | None = None,
+        *,
+        is_large: bool = False,
     ) -> None:
         """`events`: the last ones, oldest first. `pause`: seconds in which there is no newer status."""
+        self.is_large = is_large
         self._timeline = timeline
         self._status = status
         self._events = events
@@ -151,8 +154,9 @@ class Service:
         if (reading := self._views.get(request.path)) is None:
             reading = self._views[request.path] = asyncio.create_task(self._read(request.path, part))
         view = await asyncio.shield(reading)  # it continues if this client leaves: others may wait for it too
-        # With thousands of servers this takes long, and other clients must not wait for it.
-        return await asyncio.to_thread(page, view, request)
+        if view.is_large:  # with thousands of servers this takes long, and other clients must not wait for it
+            return await asyncio.to_thread(page, view, request)
+        return page(view, request)
 
     async def _read(self, path: str, part: str) -> View:
         view, pause = View(None), _THROTTLE.minimum
@@ -164,12 +168,10 @@ class Service:
                 async with asyncio.timeout(_STATUS_TIMEOUT_SECONDS):
                     frame = await self._answer
                 self._answer = None
-            if len(frame) < _SHORT_FRAME_BYTES:
-                status, events, timeline = _read_frame(frame)
-            else:
-                status, events, timeline = await asyncio.to_thread(_read_frame, frame)
+            is_large = len(frame) >= _SHORT_FRAME_BYTES
+            status, events, timeline = await asyncio.to_thread(_read_frame, frame) if is_large else _read_frame(frame)
             pause, self._pids = _THROTTLE.pause(timer.seconds()), status.daemon.pids
-            view = View(status, events, pause, timeline)
+            view = View(status, events, pause, timeline, is_large=is_large)
         except TimeoutError:
             pass
         finally:

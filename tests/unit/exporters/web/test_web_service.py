@@ -66,6 +66,18 @@ async def test_the_format_and_the_encoding_that_the_client_accepts() -> None:
     assert gzip.decompress(bytes(openmetrics.body)).endswith(b"\n# EOF\n")
 
 
+@pytest.mark.parametrize("path", ["/metrics", "/"])
+@pytest.mark.parametrize(("limit", "threads"), [(1 << 30, 0), (1, 2)])
+async def test_only_a_large_status_is_read_and_formatted_in_a_thread(
+    path: str, limit: int, threads: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(web, "_SHORT_FRAME_BYTES", limit)
+    to_thread = Mock(wraps=asyncio.to_thread)
+    monkeypatch.setattr(asyncio, "to_thread", to_thread)
+    assert (await Daemon().get(path)).status == 200
+    assert to_thread.call_count == threads
+
+
 async def test_clients_share_one_request_for_the_status() -> None:
     daemon = Daemon()
     await asyncio.gather(*(daemon.get() for _ in range(20)))
