@@ -245,7 +245,7 @@ class Withholding:
                     self._pause(endpoint, FIRST_PAUSE, "it answers them, but not its check", at, changes)
                 self._adjust_probes(endpoint, at, changes)
         # Earlier checks count only when the probes are silent too: this director may have been cut off until just now.
-        if self.unconfirmed and any(result.state is PortState.SILENT for result in results):
+        if any(result.state is PortState.SILENT for result in results) and self._awaits_confirmation(at):
             touched += self._confirm(self._last_passed_check(), at)
         return self._set_weights(touched, at, changes)
 
@@ -322,15 +322,17 @@ class Withholding:
         latest = 0
         for endpoint in islice(self.trusted, CANDIDATES):
             for schedule in self.pool.servers[endpoint].checkers:
-                if schedule.last_error is not None or schedule.last_run is None or schedule.took is None:
-                    continue
-                if self._is_at_clients_port(schedule):
-                    latest = max(latest, schedule.last_run - schedule.took)
+                if schedule.last_error is None and self._is_at_clients_port(schedule):
+                    latest = max(latest, schedule.last_start() or 0)
         return latest
+
+    def _awaits_confirmation(self, at: Micros) -> bool:
+        """Whether an answer of another server would now let a silent server be withheld."""
+        return bool(self.unconfirmed) and not self.has_majority and not self._is_overloaded(at)
 
     def _confirm(self, reached_at: Micros, at: Micros) -> list[Endpoint]:
         """This director has reached another server at `reached_at`. Returns the servers whose silence counts now."""
-        if not self.unconfirmed or self.has_majority or self._is_overloaded(at):
+        if not self._awaits_confirmation(at):
             return []
         confirmed = [endpoint for endpoint, since in self.unconfirmed.items() if since <= reached_at]
         for endpoint in confirmed:
