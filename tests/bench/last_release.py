@@ -13,7 +13,6 @@ from __future__ import annotations
 import argparse
 import compileall
 import os
-import shutil
 import statistics
 import subprocess
 import sys
@@ -26,7 +25,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 from tests.bench.lvs import METRICS, REAL, AnsweringHost, Size, scrape, until
-from tests.bench.results import ROOT, need_ipvs
+from tests.bench.results import copy_checkout, need_ipvs
 from tests.bench.usage import resident
 from tests.releases import LAST_RELEASE, LAST_VERSION, unpack
 from tests.topology.helpers.daemons import BIN, OURS, Daemon
@@ -127,9 +126,8 @@ def main() -> None:
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     with tempfile.TemporaryDirectory() as directory:
         # Both packages lie in the same file system, because a guest reads the files of its host slowly.
-        old_package, new_package = Path(directory, "old"), Path(directory, "new")
-        unpack(LAST_RELEASE, old_package)
-        shutil.copytree(ROOT / "pyvrrp", new_package / "pyvrrp")
+        old_package = unpack(LAST_RELEASE, Path(directory, "old"))
+        new_package = copy_checkout(Path(directory, "new"))
         compileall.compile_dir(directory, quiet=1)
         print(f"site | what | {LAST_VERSION} | this checkout | ratio", flush=True)
         for site in options.sites or SITES:

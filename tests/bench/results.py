@@ -16,6 +16,7 @@ import compileall
 import dataclasses
 import json
 import os
+import shutil
 import statistics
 import subprocess
 import sys
@@ -28,7 +29,7 @@ from pathlib import Path
 import pytest
 
 from tests.releases import LAST_VERSION
-from tests.topology.helpers.commands import add_release
+from tests.topology.helpers.commands import add_program, add_release
 from tests.topology.helpers.daemons import KEEPALIVED, OURS
 
 PROGRAMS = (KEEPALIVED, OURS)
@@ -109,12 +110,12 @@ def result(row: Row, runs: Mapping[str, Sequence[float]]) -> Result:
 
 
 def measured(rows: Iterable[Row], measure: Measure, runs: int, programs: Sequence[str] = PROGRAMS) -> list[Result]:
-    """The programs take turns, so that both meet the same machine."""
+    """The programs take turns, in changing order, so that both meet the same machine."""
     rows = list(rows)
     names = [row.name for row in rows]
     values: dict[str, dict[str, list[float]]] = {name: {program: [] for program in programs} for name in names}
     for run in range(runs):
-        for program in programs:
+        for program in reversed(programs) if run % 2 else programs:
             print(f"run {run + 1} of {runs}: {program}", file=sys.stderr, flush=True)
             for name, value in measure(program, names).items():
                 if name in values:
@@ -138,11 +139,18 @@ def need_ipvs(*, seconds: int, memory: str = "1G") -> None:
     sys.exit(subprocess.call([*guest, sys.executable, *sys.orig_argv[1:]], cwd=ROOT))
 
 
+def copy_checkout(directory: Path) -> Path:
+    """Copy the package of this checkout into the directory, and return the directory."""
+    shutil.copytree(ROOT / "pyvrrp", directory / "pyvrrp")
+    return directory
+
+
 @contextmanager
 def last_release_installed() -> Iterator[None]:
-    """Let `LAST_VERSION` be the name of a program."""
+    """Let `LAST_VERSION` be the name of a program. Ours also starts from a copy, because the place affects times."""
     with tempfile.TemporaryDirectory() as directory, pytest.MonkeyPatch.context() as monkeypatch:
         add_release(LAST_VERSION, Path(directory), monkeypatch)
+        add_program(OURS, copy_checkout(Path(directory, "new")), monkeypatch)
         compileall.compile_dir(directory, quiet=1)
         yield
 

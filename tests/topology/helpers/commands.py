@@ -65,11 +65,15 @@ SIGNATURE = f"auth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n}}\n"
 def add_release(version: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Let a test start the daemon of an earlier release, with its version as the name of the program."""
     (commit,) = (commit for commit, its_version in VERSIONS.items() if its_version == version)
-    package = unpack(commit, directory / "old")
-    script = directory / "old-pyvrrpd"
-    script.write_text(f'#!/bin/sh\nPYTHONPATH={package} exec {BIN / OURS} "$@"\n')
+    add_program(version, unpack(commit, directory / "old"), monkeypatch)
+
+
+def add_program(name: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the program with this name be the daemon of the package in this directory."""
+    script = directory.with_name(f"{directory.name}-pyvrrpd")
+    script.write_text(f'#!/bin/sh\nPYTHONPATH={directory} exec {BIN / OURS} "$@"\n')
     script.chmod(0o755)
-    monkeypatch.setitem(daemons.PROGRAMS, version, str(script))
+    monkeypatch.setitem(daemons.PROGRAMS, name, str(script))
 
 
 def install_program(program: Path, directory: Path) -> None:
