@@ -27,7 +27,6 @@ VRRP_TTL: Final = 255
 VRRP_TOS: Final = 0xC0
 """Type of service: internetwork control (precedence 6), as in keepalived."""
 
-WEB_PORTS: Final = frozenset({80, 443})
 _MONITORING_PORTS: Final = (161, 4949, 5666, 6556, 9100, 10050, 19999)
 """SNMP, Munin, NRPE, Checkmk, node_exporter, Zabbix and Netdata."""
 ADMIN_PORTS: Final = frozenset({22, 67, 68, 111, 123, 179, 323, 546, 547, 953, 5353, 5355, *_MONITORING_PORTS})

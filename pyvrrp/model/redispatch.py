@@ -13,7 +13,6 @@ from pyvrrp.model.checkers import Checker, HttpCheck, SmtpCheck, TcpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
-from pyvrrp.net import WEB_PORTS
 from pyvrrp.time_units import SECOND, Micros
 
 SCHEDULERS: Final = ("rr", "wrr", "lc", "wlc", "sed", "nq", "twos")
@@ -23,7 +22,6 @@ PROBE_INTERVAL: Final[Micros] = SECOND // 5
 PROBES_PER_SECOND: Final = 500
 """The limit for the probes of all servers together."""
 _LONGEST_DELAY_LOOP: Final[Micros] = 6 * SECOND
-_SHORTEST_RARE_DELAY_LOOP: Final[Micros] = 10 * SECOND
 _FTP_PORT: Final = 21
 
 
@@ -66,16 +64,13 @@ def connects_like_clients(virtual: VirtualServer, server: RealServer, checker: C
     return checker.connect.target == client_target(virtual, server)
 
 
-def has_room_for_probes(checker: Checker, port: int) -> bool:
+def has_room_for_probes(checker: Checker) -> bool:
     """Whether a port with this check cannot have a limit so low that a few probes would get this director banned.
 
     `ufw limit` bans an address at its sixth connection in 30 s. Frequent checks and their retry would reach that limit
-    themselves, and so would a browser. A web server can still have that limit. After a network outage of this director,
-    each server can get one probe. So its checks must be rare enough that this probe is not the sixth connection.
+    themselves. With rarer checks, any server can have it, and the probes during its restart would reach it.
     """
-    delay_loop = checker.timing.delay_loop
-    is_web = isinstance(checker, HttpCheck) or port in WEB_PORTS
-    return delay_loop <= _LONGEST_DELAY_LOOP or (is_web and delay_loop >= _SHORTEST_RARE_DELAY_LOOP)
+    return checker.timing.delay_loop <= _LONGEST_DELAY_LOOP
 
 
 def is_probed(virtual: VirtualServer) -> bool:

@@ -19,7 +19,7 @@ from pyvrrp.kernel.sockets.tcp_sockets import read_tcp_sockets
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
-from pyvrrp.net import WEB_PORTS, Address
+from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.site.ports import (
     Origin,
@@ -49,6 +49,7 @@ class Sign(NamedTuple):
     """Whether the database seems to be a node of Galera, so that each director may take writes."""
 
 
+_WEB_PORTS: Final = frozenset({80, 443})
 _GALERA_PORT: Final = 4567
 
 _ARGUMENT: Final = r"""[ \t"',]+"""
@@ -221,10 +222,10 @@ class _StoreSockets:
 
     def _has_frontend(self, vip: Address, targets: Collection[Target]) -> bool:
         """Whether a web server or a proxy is tracked, or is bound to the VIP."""
-        if any(by_name(target.name).is_proxy or target.port in WEB_PORTS for target in targets):
+        if any(by_name(target.name).is_proxy or target.port in _WEB_PORTS for target in targets):
             return True
         served = (*self._sockets.tracked(targets), *self._sockets.bound(vip, targets))
-        return any(listener.port in WEB_PORTS or by_process(program_of(listener)).is_proxy for listener in served)
+        return any(listener.port in _WEB_PORTS or by_process(program_of(listener)).is_proxy for listener in served)
 
 
 def _is_name_of(store: Program, name: str) -> bool:

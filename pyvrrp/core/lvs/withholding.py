@@ -5,7 +5,9 @@ succeeds. Meanwhile it is probed (`probe_schedule`); with `redispatch`, all serv
 A server in doubt is *withheld*: it has weight 0 in IPVS, and nothing else changes. The exceptions:
 
 - More than half of the serving servers are in doubt. So some server always keeps its weight.
-- It is silent, and no other server has answered since. This director may be cut off.
+- It is silent, and no other server has answered since. This director may be cut off. Without `redispatch`, the server
+  gets no probe until then. Probes keep the kernel's ARP requests running, so the retries of all servers would fail
+  before their timeouts, and a short cut would empty the pool.
 - It is silent, and more than half of the servers are in doubt or have just lost a SYN. The whole pool is overloaded.
 - It drops some probes and answers others. It has a limit for each address, or is overloaded. Its probes pause, and
   until they resume only its checks decide.
@@ -32,6 +34,7 @@ from pyvrrp.core.lvs.messages import (
     StartProbes,
     StopProbes,
 )
+from pyvrrp.core.lvs.probe_schedule import TIMEOUT as PROBE_TIMEOUT
 from pyvrrp.core.lvs.real_server import RealServerState, display_name
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot
 from pyvrrp.core.notes import Kind, Level, Log, Note
@@ -214,13 +217,16 @@ class Withholding:
                 self._doubt(endpoint, event.port, event.error or "", began, at, changes)
                 if is_news and event.port is PortState.SILENT and self._history(endpoint).doubt_ended < began:
                     self.doubts[endpoint] = replace(self.doubts[endpoint], is_only_of_check=True)
+                if self._probes_wait(endpoint) and self._awaits_confirmation(at):
+                    has_witness = self.unconfirmed[endpoint] <= self._last_passed_check()
+                    self._adjust_probes(endpoint, at, changes, has_witness=has_witness)
         elif (doubt := self.doubts.get(endpoint)) is not None:
             # A check that is older than the doubt says nothing: a server can close its port, and finish its requests.
             if began > doubt.since and self._is_at_clients_port(schedule):
                 self._end_doubt(endpoint, at)
                 self._adjust_probes(endpoint, at, changes, again=True)
         elif event.error is None and self.unconfirmed and self._is_at_clients_port(schedule):
-            touched += self._confirm(began, at)
+            touched += self._confirm(began, at, changes)
         return self._set_weights(touched, at, changes)
 
     def probed_ports(self, results: Sequence[ProbeResult], at: Micros) -> Changes:
@@ -230,7 +236,7 @@ class Withholding:
         for result in results:
             endpoint = result.server
             if result.state is PortState.REACHED:
-                touched += self._confirm(at, at)
+                touched += self._confirm(at, at, changes)
             elif result.state is PortState.LOST_ONE:
                 self._notice_loss(endpoint, at + LOSS_MEMORY)
             elif endpoint in self.probed:
@@ -244,9 +250,8 @@ class Withholding:
                 elif result.state is PortState.ACCEPTS and doubt is not None and doubt.is_only_of_check:
                     self._pause(endpoint, FIRST_PAUSE, "it answers them, but not its check", at, changes)
                 self._adjust_probes(endpoint, at, changes)
-        # Earlier checks count only when the probes are silent too: this director may have been cut off until just now.
         if any(result.state is PortState.SILENT for result in results) and self._awaits_confirmation(at):
-            touched += self._confirm(self._last_passed_check(), at)
+            touched += self._confirm(self._last_passed_check(), at, changes)
         return self._set_weights(touched, at, changes)
 
     def end_pauses(self, at: Micros) -> list[Action]:
@@ -266,12 +271,10 @@ class Withholding:
 
     def _may_be_probed(self, server: RealServerState) -> bool:
         """Whether it has the keyword, or a check of the clients' port that allows probes. Others are never in doubt."""
-        target = client_target(self.pool.config, replace(server.config, endpoint=server.endpoint))
-        if target is None:
+        if client_target(self.pool.config, replace(server.config, endpoint=server.endpoint)) is None:
             return False
         return self.pool.config.redispatch or any(
-            self._is_at_clients_port(schedule) and has_room_for_probes(schedule.aimed_checker, target.port)
-            for schedule in server.checkers
+            self._is_at_clients_port(schedule) and has_room_for_probes(schedule.checker) for schedule in server.checkers
         )
 
     def _is_at_clients_port(self, schedule: CheckSchedule) -> bool:
@@ -285,13 +288,14 @@ class Withholding:
         is_silent = state is PortState.SILENT
         if endpoint in self.doubts:
             self.doubts[endpoint] = Doubt(self.doubts[endpoint].since, reason, is_silent)
+            if not is_silent and self.unconfirmed.pop(endpoint, None) is not None:
+                self._adjust_probes(endpoint, at, changes)
         elif endpoint in self.trusted and endpoint not in self.paused:
             del self.trusted[endpoint]
             self.doubts[endpoint] = Doubt(at, reason, is_silent)
-            self.unconfirmed[endpoint] = began
+            if is_silent:
+                self.unconfirmed[endpoint] = began
             self._adjust_probes(endpoint, at, changes, again=True)
-        if not is_silent:
-            self.unconfirmed.pop(endpoint, None)
 
     def _end_doubt(self, endpoint: Endpoint, at: Micros) -> Doubt | None:
         if (doubt := self.doubts.pop(endpoint, None)) is not None:
@@ -330,13 +334,20 @@ class Withholding:
         """Whether an answer of another server would now let a silent server be withheld."""
         return bool(self.unconfirmed) and not self.has_majority and not self._is_overloaded(at)
 
-    def _confirm(self, reached_at: Micros, at: Micros) -> list[Endpoint]:
-        """This director has reached another server at `reached_at`. Returns the servers whose silence counts now."""
+    def _confirm(self, reached_at: Micros, at: Micros, changes: Changes) -> list[Endpoint]:
+        """This director has reached another server at `reached_at`. Returns the servers whose silence counts now.
+
+        Their probes must be silent too, because this director may have been cut off until just now.
+        """
         if not self._awaits_confirmation(at):
             return []
-        confirmed = [endpoint for endpoint, since in self.unconfirmed.items() if since <= reached_at]
-        for endpoint in confirmed:
-            del self.unconfirmed[endpoint]
+        confirmed = []
+        for endpoint in [endpoint for endpoint, since in self.unconfirmed.items() if since <= reached_at]:
+            if (probing := self.probed.get(endpoint)) is None:
+                self._adjust_probes(endpoint, at, changes, has_witness=True)
+            elif at - probing.since >= PROBE_TIMEOUT:
+                del self.unconfirmed[endpoint]
+                confirmed.append(endpoint)
         return confirmed
 
     # Weights
@@ -378,9 +389,19 @@ class Withholding:
         for endpoint in islice(witnesses, WITNESSES):
             changes.actions.append(ProbeOnce(self.pool.key, endpoint, self.probed[endpoint].options))
 
-    def _adjust_probes(self, endpoint: Endpoint, at: Micros, changes: Changes, *, again: bool = False) -> None:
-        """Start or stop the probes of a server. `again`: tell running ones that its doubt has begun or ended."""
-        is_suspect = endpoint in self.doubts
+    def _probes_wait(self, endpoint: Endpoint) -> bool:
+        """Whether a silent server gets its first probe only after another server has answered."""
+        return endpoint in self.unconfirmed and endpoint not in self.probed and not self.pool.config.redispatch
+
+    def _adjust_probes(
+        self, endpoint: Endpoint, at: Micros, changes: Changes, *, again: bool = False, has_witness: bool = False
+    ) -> None:
+        """Start or stop the probes of a server.
+
+        `again`: tell running ones that its doubt has begun or ended.
+        `has_witness`: another server has answered since this one fell silent.
+        """
+        is_suspect = endpoint in self.doubts and (has_witness or not self._probes_wait(endpoint))
         is_watched = self.pool.config.redispatch and endpoint in self.trusted and endpoint not in self.paused
         options = probe_options(self.pool.servers[endpoint]) if is_suspect or is_watched else None
         running = self.probed.get(endpoint)

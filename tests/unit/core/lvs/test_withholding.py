@@ -74,7 +74,7 @@ def test_the_first_failed_check_withholds_and_a_probe_restores(failure: Port) ->
     assert site.run(1, lambda: site.weights == [0, 1, 1]) < (0.01 if failure is refusing else 0.61)
     shown = site.shown(RS1)
     assert (shown.alive, shown.weight, shown.drained, shown.withheld_since) == (True, 1, False, site.at)
-    assert shown.withheld_reason == ("connection refused" if failure is refusing else "no answer")
+    assert shown.withheld_reason == ("connection refused" if failure is refusing else "no answer in 0.5 s")
     site.run(2.1)
     site.ports[RS1] = accepting
     assert site.run(5, lambda: site.weights == ALL) < 0.61
@@ -396,18 +396,22 @@ def test_so_it_does_without_the_keyword_after_its_restart(rate: int, burst: int,
     assert site.logged("Removing service") == []
 
 
+@pytest.mark.parametrize("places", [SSH, [RS1, RS2]], ids=["ssh", "web"])
 @pytest.mark.parametrize(
-    ("hits", "seconds", "loop", "retry_after"), [(6, 30, 10, 3), (4, 60, 60, 1), (20, 60, 6, 3), (20, 5, 2, 5)]
+    ("hits", "seconds", "loop", "retry_after"),
+    [(6, 30, 10, 3), (6, 30, 30, 3), (4, 60, 60, 1), (20, 60, 6, 3), (20, 5, 2, 5)],
 )
-def test_a_restart_causes_no_ban_without_the_keyword(hits: int, seconds: int, loop: int, retry_after: int) -> None:
-    """The first is `ufw limit`. The checks and one retry stay below each limit."""
+def test_a_restart_causes_no_ban_without_the_keyword(
+    hits: int, seconds: int, loop: int, retry_after: int, places: list[Endpoint]
+) -> None:
+    """The first two are `ufw limit`. The checks and one retry stay below each limit."""
     timing = replace(TIMING, delay_loop=loop * SECOND, retry=1, delay_before_retry=retry_after * SECOND)
-    checks = (TcpCheck(timing=timing, connect=ConnectOptions(target=place)) for place in SSH[:2])
+    checks = (TcpCheck(timing=timing, connect=ConnectOptions(target=place)) for place in places[:2])
     site = ProbedSite(pool(*(RealServer(endpoint=check.connect.target, checkers=(check,)) for check in checks)))
-    ban = site.ports[SSH[0]] = Ban(hits, seconds)
+    ban = site.ports[places[0]] = Ban(hits, seconds)
     site.run(seconds + loop)
     ban.port = refusing
-    site.run(loop, lambda: site.shown(SSH[0]).checkers[0].last_error)
+    site.run(loop, lambda: site.shown(places[0]).checkers[0].last_error)
     site.run(retry_after - 0.5)
     ban.port = accepting
     site.run(1)
@@ -431,8 +435,8 @@ def test_a_server_with_rare_checks_gets_no_probe_without_the_keyword(failure: Po
     [
         pytest.param(22, [6] * 10, 6, range(5, 10), id="half of the pool"),
         pytest.param(22, [7, 7, 7, 6, 6], 6, range(4), id="the pool seems overloaded"),
-        pytest.param(80, [10] * 6, 4, range(1), id="one of six"),
-        pytest.param(443, [10, 10], 4, range(1), id="one of two"),
+        pytest.param(80, [6] * 6, 6, range(1), id="one of six"),
+        pytest.param(443, [6, 6], 6, range(1), id="one of two"),
     ],
 )
 def test_a_healthy_server_gets_no_probe_that_could_ban_the_director(
@@ -505,20 +509,36 @@ def test_the_search_for_a_passed_check_does_not_visit_a_large_pool(monkeypatch: 
     failing, *others = (Endpoint(RS1.address + number, 80) for number in range(4 * CANDIDATES))
     site = running(pool(server(failing), *(server(place, loop=60) for place in others)))
     visited: set[Endpoint] = set()
+    monkeypatch.setattr(Withholding, "_is_at_clients_port", lambda _, schedule: visited.add(schedule.server) or True)
     site.ports[failing] = silent
-    site.run(5, lambda: site.shown(failing).checkers[0].last_error)
-    monkeypatch.setattr(Withholding, "_is_at_clients_port", lambda _, schedule: visited.add(schedule.server))
-    site.run(1)
+    site.run(5)
     assert len(visited - {failing}) == CANDIDATES
 
 
-@FAILURES
-def test_a_web_server_with_rare_checks_is_withheld(failure: Port) -> None:
-    site = running(pool(*(server(place, loop=60) for place in (RS1, RS2, RS3))))
-    site.ports[RS1] = failure
-    site.run(70, lambda: site.shown(RS1).checkers[0].last_error)
-    limit = 0.01 if failure is refusing else 60  # a silence waits for the check of another server
-    assert site.run(60, lambda: site.weights == [0, 1, 1]) < limit
+@pytest.mark.parametrize("offset", range(6))
+@pytest.mark.parametrize("seconds", [4, 15])
+def test_a_director_that_is_cut_off_sends_no_probe_without_the_keyword(seconds: int, offset: int) -> None:
+    """Probes keep ARP requests running. Each retry then fails before its timeout, and the pool empties too soon."""
+    site = running(pool(*(server(place, loop=6) for place in (RS1, RS2, RS3))))
+    site.run(offset)
+    site.ports.update(dict.fromkeys((RS1, RS2, RS3), silent))
+    site.run(seconds)
+    assert site.probes == []
+    site.ports.clear()
+    site.run(10)
+    assert site.logged("no new clients") == []
+    assert site.schedule.is_idle
+
+
+def test_a_silent_server_that_then_refuses_is_withheld_without_a_witness() -> None:
+    site = running(pool(server(RS1), server(RS2, loop=60), server(RS3, loop=60)))
+    site.ports[RS1] = silent
+    assert site.weights_during(8) == {(1, 1, 1)}
+    assert site.probes == []
+    site.ports[RS1] = refusing
+    assert site.run(4, lambda: site.weights == [0, 1, 1]) < 4
+    site.ports[RS1] = accepting
+    assert site.run(1, lambda: site.weights == ALL) < 0.61
 
 
 def test_a_reload_to_rare_checks_restores_the_weight() -> None:
