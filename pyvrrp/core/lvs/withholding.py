@@ -52,6 +52,9 @@ CANDIDATES: Final = 100
 """Among how many servers a witness or a passed check is sought. In a larger pool, another check ends soon."""
 LOSS_MEMORY: Final[Micros] = 3 * SECOND
 """How long a server counts as overloaded after it has lost a SYN."""
+MANY_LOSSES: Final = 100
+COUNT_INTERVAL: Final[Micros] = SECOND // 10
+"""If more than `MANY_LOSSES` servers have lost a SYN, they are counted only once in this time."""
 FIRST_PAUSE: Final[Micros] = MINUTE
 LONGEST_PAUSE: Final[Micros] = 24 * 60 * MINUTE
 PAUSE_FACTOR: Final = 4
@@ -141,6 +144,8 @@ class Withholding:
     """Until when these servers count as overloaded."""
     overloaded_until: Micros = 0
     """Until when the whole pool does. So a large one is not counted again for each result."""
+    next_count: Micros = 0
+    """Until when a pool with many losses counts as not overloaded, for the same reason."""
     has_majority: bool = False
     """More than half of the serving servers are in doubt."""
     withheld: dict[Endpoint, Micros] = field(default_factory=dict)
@@ -311,11 +316,13 @@ class Withholding:
         self.losing[endpoint] = max(until, self.losing.get(endpoint, 0))
 
     def _is_overloaded(self, at: Micros) -> bool:
-        if at >= self.overloaded_until:
+        if at >= max(self.overloaded_until, self.next_count):
             self.losing = {endpoint: until for endpoint, until in self.losing.items() if until > at}
             calm = len(self.trusted) - sum(endpoint in self.trusted for endpoint in self.losing)
             if 2 * calm < len(self.trusted) + len(self.doubts):
                 self.overloaded_until = at + SECOND // 2
+            elif len(self.losing) > MANY_LOSSES:
+                self.next_count = at + COUNT_INTERVAL
         return at < self.overloaded_until
 
     def _last_passed_check(self) -> Micros:
@@ -326,8 +333,9 @@ class Withholding:
         latest = 0
         for endpoint in islice(self.trusted, CANDIDATES):
             for schedule in self.pool.servers[endpoint].checkers:
-                if schedule.last_error is None and self._is_at_clients_port(schedule):
-                    latest = max(latest, schedule.last_start() or 0)
+                start = schedule.last_start() or 0
+                if start > latest and schedule.last_error is None and self._is_at_clients_port(schedule):
+                    latest = start
         return latest
 
     def _awaits_confirmation(self, at: Micros) -> bool:

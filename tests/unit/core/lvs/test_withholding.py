@@ -21,7 +21,7 @@ from pyvrrp.core.lvs.messages import (
     StopRequested,
     TimePassed,
 )
-from pyvrrp.core.lvs.withholding import CANDIDATES, Withholding
+from pyvrrp.core.lvs.withholding import CANDIDATES, COUNT_INTERVAL, MANY_LOSSES, Withholding
 from pyvrrp.core.notes import Log
 from pyvrrp.model.checkers import ConnectOptions, TcpCheck
 from pyvrrp.model.config import Config
@@ -512,7 +512,22 @@ def test_the_search_for_a_passed_check_does_not_visit_a_large_pool(monkeypatch: 
     monkeypatch.setattr(Withholding, "_is_at_clients_port", lambda _, schedule: visited.add(schedule.server) or True)
     site.ports[failing] = silent
     site.run(5)
-    assert len(visited - {failing}) == CANDIDATES
+    assert 0 < len(visited - {failing}) <= CANDIDATES
+
+
+@pytest.mark.slow
+def test_many_silent_servers_are_not_counted_again_for_each_result() -> None:
+    """Each count makes a new dict of the servers that have lost a SYN."""
+    places = [Endpoint(RS1.address + number, 80) for number in range(1200)]
+    site = ProbedSite(pool(*map(server, places)))
+    site.run(2)
+    site.ports.update(dict.fromkeys(places[::3], silent))
+    (virtual,) = site.balancer.virtual_servers()
+    site.run(5, lambda: virtual.withholding)
+    counts: dict[int, dict[Endpoint, int]] = {}
+    site.run(5, lambda: counts.update({id(virtual.withholding.losing): virtual.withholding.losing}))
+    assert site.weights.count(0) == 400
+    assert sum(len(losing) > MANY_LOSSES for losing in counts.values()) <= 5 * SECOND // COUNT_INTERVAL + 1
 
 
 @pytest.mark.parametrize("offset", range(6))
