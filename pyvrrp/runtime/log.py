@@ -354,10 +354,17 @@ def log_refused(log: Callable[[Level, str], None], refused: Iterable[tuple[objec
         log(Level.ERROR, str(error))
 
 
+def describe_exhaustion(error: BaseException) -> str:
+    """The cause if a resource is exhausted; empty for other errors."""
+    if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in EXHAUSTED):
+        return f"the daemon is out of memory or file descriptors: {error!r}"
+    return ""
+
+
 def report_bug(log: Callable[[Level, str], None], error: BaseException) -> None:
     """Log an unexpected error. It is a bug, with its traceback, unless a resource is exhausted."""
-    if isinstance(error, MemoryError) or (isinstance(error, OSError) and error.errno in EXHAUSTED):
-        log(Level.ERROR, f"the daemon is out of memory or file descriptors: {error!r}")
+    if cause := describe_exhaustion(error):
+        log(Level.ERROR, cause)
         return
     log(Level.ERROR, "This is a bug in pyvrrp; please report it with the lines that follow")
     for part in traceback.format_exception(error):

@@ -37,7 +37,7 @@ from pyvrrp.model.config import GlobalDefs
 from pyvrrp.runtime import own_program
 from pyvrrp.runtime.channel import Channel
 from pyvrrp.runtime.exit_status import ExitStatus
-from pyvrrp.runtime.log import ErrorLog, Log, open_log, report_bug
+from pyvrrp.runtime.log import ErrorLog, Log, describe_exhaustion, open_log, report_bug
 from pyvrrp.runtime.messages import (
     HAND_OVER,
     LEAVE,
@@ -491,7 +491,8 @@ def run_worker(name: str, channel: Channel) -> ExitStatus:
         if start.namespace is not None:
             enter(start.namespace)
     except Exception as error:  # there is no log yet, so the supervisor logs it
-        channel.send(report_frame(Failed("".join(traceback.format_exception(error)))))
+        text = describe_exhaustion(error) or "".join(traceback.format_exception(error))
+        channel.send(report_frame(Failed(text)))
         return ExitStatus.INTERNAL
     if start.options.command_line:
         set_command_line(start.options.command_line)

@@ -309,6 +309,13 @@ def test_an_import_error_is_reported_to_the_supervisor(begin: Begin) -> None:
     assert line.status() == 70
 
 
+@pytest.mark.slow
+def test_a_lack_of_memory_during_the_imports_is_one_line(begin: Begin) -> None:
+    line = begin("load-without-memory")
+    assert line.report() == (Failed("the daemon is out of memory or file descriptors: MemoryError()"), None)
+    assert line.status() == 70
+
+
 def test_a_worker_that_is_not_needed_ends_at_once() -> None:
     worker = start_worker("vrrp")
     kill_worker(worker)

@@ -1,7 +1,7 @@
 """A real worker process whose role is a script: ``python scripted_worker.py SCRIPT ROLE VERSION``.
 
 Every call that the role gets is a line on standard output. SCRIPT holds words: start-denied, start-absent,
-reload-refused, load-broken, bug-in-callback, bug-in-task, bug-in-stop, chatty,
+reload-refused, load-broken, load-without-memory, bug-in-callback, bug-in-task, bug-in-stop, chatty,
 slow-stop, late-signal, no-process.
 """
 
@@ -103,6 +103,8 @@ def refuse_process() -> int:
 def load(name: str) -> Callable[[worker.Worker], Any]:
     if "load-broken" in SCRIPT:
         raise ImportError(f"no role {name}")
+    if "load-without-memory" in SCRIPT:
+        raise MemoryError
     return ScriptedRole
 
 
