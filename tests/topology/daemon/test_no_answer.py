@@ -110,8 +110,7 @@ def test_without_memory_no_address_stays_and_later_a_new_worker_starts(lab: Lab)
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
     daemon = int((lab.directory / "d1.pid").read_text())
-    size = int(Path(f"/proc/{daemon}/statm").read_text().split()[0]) * resource.getpagesize()
-    limit = size // 4  # a new worker is smaller than the supervisor, and must not fit either
+    limit = 8 << 20  # Python cannot start in it
     before = resource.prlimit(daemon, resource.RLIMIT_AS, (limit, resource.RLIM_INFINITY))
     os.kill(lab.daemons["d1"].vrrp_worker(), signal.SIGKILL)
     lab.until(lambda: lab.holders() == [], what="another director could take over")
