@@ -50,6 +50,8 @@ def allowed_memory(director: str, process: str, seconds: float) -> int:
     """The limit in KiB between two samples that are `seconds` apart: the usual steps, and 1 KiB a second."""
     if director == FLAPPING and process in ("supervisor", "vrrp"):
         steps = 768  # reloads fill Python's caches, and freeze any garbage for a long time
+    elif director == ISOLATED and process == "supervisor":
+        steps = 768  # it is master only for moments, so it imports `quiet_network` at any time of the run
     elif process in ("supervisor", "connections"):
         steps = 384
     else:
